@@ -87,6 +87,13 @@ export function parseNodeId(value: number): NodeId {
   return value as NodeId
 }
 
+/** As `parseBranchId`, but the number of an execution is valid too. */
+export function parseBranchNumber(value: number): BranchId {
+  return Number.isInteger(value) && isExecution(value) && value < BRANCH_NUMBERS
+    ? (value as BranchId)
+    : parseBranchId(value)
+}
+
 /** @throws MalformedIdError unless `value` is a whole number from 0 to 63 */
 export function parseBranchId(value: number): BranchId {
   if (!Number.isInteger(value) || value < 0 || value >= BRANCHES_MAX) {

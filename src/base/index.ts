@@ -70,6 +70,7 @@ export {
   PARTICIPANT_NAME_PATTERN,
   PARTICIPANT_NAME_RULE,
   parseBranchId,
+  parseBranchNumber,
   parseClusterId,
   parseGid,
   parseNodeId,

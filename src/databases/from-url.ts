@@ -15,15 +15,19 @@ export interface ResourceFromUrlOptions {
  * @throws ResourceMisconfiguredError when the URL's scheme is none of postgres, postgresql, mysql, mariadb
  * @throws DriverMissingError when the driver is not installed
  */
-export async function resourceFromUrl(url: string, options: ResourceFromUrlOptions): Promise<Resource<unknown>> {
+export async function resourceFromUrl(
+  url: string,
+  options: ResourceFromUrlOptions,
+  sessionsMax?: number,
+): Promise<Resource<unknown>> {
   const scheme = /^(\w+):/.exec(url)?.[1]
   switch (scheme) {
     case 'postgres':
     case 'postgresql':
-      return (await import('./postgres/index.ts')).openPostgresUrl(url, options, options.database)
+      return (await import('./postgres/index.ts')).openPostgresUrl(url, options, options.database, sessionsMax)
     case 'mysql':
     case 'mariadb':
-      return (await import('./mysql/index.ts')).mysqlFromUrl(url, options, options.database)
+      return (await import('./mysql/index.ts')).mysqlFromUrl(url, options, options.database, sessionsMax)
     default:
       // The URL may contain a password, so the message does not repeat it.
       throw new ResourceMisconfiguredError(

@@ -22,6 +22,7 @@ export {
 export type { CallTicket } from './call-ticket.ts'
 export { formatCallTicket, parseCallTicket } from './call-ticket.ts'
 export {
+  databaseParticipantName,
   executionName,
   executionOfJoined,
   JOINED_RESOURCE_CHARACTERS_MAX,
@@ -80,6 +81,7 @@ export {
   databaseOf,
   ESCAPED,
   ESCAPED_VOTE,
+  executionOf,
   PLACEHOLDER_BRANCH,
   RETRYABLE,
   voteToAbort,

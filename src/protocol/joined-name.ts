@@ -16,6 +16,14 @@ export function joinedName(instance: string, resource: string): string {
   return `joined.${instance}.${resource}`
 }
 
+/**
+ * The participant name for a configured database whose branches the coordinators verify and finish themselves. A real instance is
+ * never all zeros.
+ */
+export function databaseParticipantName(database: string): string {
+  return joinedName('000000000000', database)
+}
+
 /** The participant of a branch that a joined call has prepared. The log has room only for the slot, so the name carries the number. */
 export function executionName(branch: BranchId, resource: string): string {
   return `joined.x${String(branch).padStart(11, '0')}.${resource}`

@@ -1,8 +1,8 @@
 // The vocabulary of two-phase commit, in the order in which a transaction meets it: branches and their votes, the
 // decision and the outcome, then claims and operators' overrides. P1 to P9 are the promises of
 // docs/internals/design.md. The ledger imports this file, so it must stay pure.
-import type { BranchId, IssuerId, Txid } from '../base/index.ts'
-import { resourceOfJoined } from './joined-name.ts'
+import { BRANCH_NUMBERS, type BranchId, type IssuerId, isExecution, slotOf, type Txid } from '../base/index.ts'
+import { executionOfJoined, resourceOfJoined } from './joined-name.ts'
 
 /** What a participant promises. `readOnly`: it wrote nothing and takes no part in phase two. */
 export type Vote = 'commit' | 'abort' | 'readOnly'
@@ -74,6 +74,12 @@ export const PLACEHOLDER_BRANCH: BranchRecord = {
 export function databaseOf({ kind, participant }: Pick<BranchRecord, 'kind' | 'participant'>): string | undefined {
   if (kind === 'local') return participant
   return kind === 'service' ? resourceOfJoined(participant) : undefined
+}
+
+/** The number of the execution that a record names by its slot and an `executionName`; undefined for any other record. */
+export function executionOf({ kind, participant, branch }: BranchRecord): BranchId | undefined {
+  const number = (kind === 'service' ? executionOfJoined(participant) : undefined) ?? branch
+  return isExecution(number) && number < BRANCH_NUMBERS && slotOf(number) === branch ? number : undefined
 }
 
 /** How a transaction was decided. It has at most one decision (P2). */

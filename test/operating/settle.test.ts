@@ -400,7 +400,7 @@ test('an impossible order is refused with the reason, and nothing is changed', a
     [[txid, '--branch', '0', '--commit', '--yes'], 2, 'REASON_MISSING'],
     [[txid, '--commit', ...because, '--yes'], 2, 'SETTLE_CALL_INVALID'],
     [['--commit', ...because, '--yes'], 2, 'SETTLE_CALL_INVALID'],
-    [[txid, '--branch', '64'], 2, '64'],
+    [[txid, '--branch', '10000000000'], 2, '10000000000'],
     [[txid, '--commit', '--abort'], 2, 'cannot be used with'],
     [[txid, '--branch', '7', '--commit', ...because, '--yes'], 1, 'SETTLE_NOT_PREPARED'],
     [[txid, '--branch', '0', '--commit', '--reason', 'a\u001b[2Jb', '--yes'], 1, 'control characters are not allowed'],

@@ -1,4 +1,4 @@
-import type { Gid, Txid } from '../../base/index.ts'
+import { type Gid, isExecution, type Txid } from '../../base/index.ts'
 import type { Blocked, BranchInDoubt, InDoubtReport, ResourceKind } from '../../databases/sql/index.ts'
 import type { Knowledge, Settlement, TransactionView } from '../../protocol/index.ts'
 import { describeSiblings, type Sibling } from '../../protocol/index.ts'
@@ -52,6 +52,8 @@ export interface InDoubtBranch extends Blocked {
   readonly unreadWitnesses?: readonly string[]
   /** False: a service has work for this branch, but has not voted, so the branch can only be rolled back. */
   readonly isPromised?: boolean
+  /** A joined call prepared it, and its transaction committed without it. It can only be rolled back, so `decision` is `aborted`. */
+  readonly isStray?: true
   readonly owner: string | undefined
   readonly vacuum: BranchInDoubt['vacuum']
   /** In a key-value store: its locks, and the number of transactions that wait for them. */
@@ -71,12 +73,19 @@ export interface InDoubtBranch extends Blocked {
  * @param all the branches that were found
  */
 export function describeSiblingsOf(
-  { gid, txid, committedSiblings, unreadWitnesses = [] }: InDoubtBranch,
+  { gid, txid, branch, committedSiblings, unreadWitnesses = [] }: InDoubtBranch,
   all: readonly InDoubtBranch[],
 ): string {
   const prepared = all.filter((each) => each.txid === txid && each.gid !== gid)
-  return describeSiblings(prepared, committedSiblings && { committed: committedSiblings, unread: unreadWitnesses })
+  const siblings = describeSiblings(
+    prepared,
+    committedSiblings && { committed: committedSiblings, unread: unreadWitnesses },
+  )
+  return [branch, ...prepared.map((each) => each.branch)].some(isExecution) ? `${siblings} ${MAY_BE_STRAY}` : siblings
 }
+
+const MAY_BE_STRAY =
+  'Branches from 64 on belong to joined calls, which a commit may have left out. It includes at most one of those that are equal modulo 64.'
 
 /** A database or participant that may have branches in doubt. */
 export interface InDoubtResource {

@@ -43,6 +43,7 @@ import {
 } from '../ledger/index.ts'
 import type { CoordinatorStatus } from './coordinator-status.ts'
 import type { OverdueBranch, UndeliveredDecision } from './decision-delivery.ts'
+import { Executions, unpackRequest, unpackSettlements, unpackView } from './executions.ts'
 import { LeadingCoordinator } from './leading-coordinator.ts'
 import { LEADER_POINTS, PARTICIPANT_POINTS } from './message-crash-points.ts'
 import type { CoordinatorObserver } from './observer.ts'
@@ -91,12 +92,13 @@ export interface CoordinatorParts {
 export class Coordinator {
   readonly clusterId: ClusterId
   /** The transactions that connected applications report as running. The server updates it. */
-  readonly running = new RunningTransactions()
+  readonly running = new RunningTransactions(() => this.#parts.clock.monotonicMs())
   readonly #parts: CoordinatorParts
   readonly #options: CoordinatorOptions
   readonly #logger: Logger
   readonly #prng: Prng
   readonly #ledger = new Ledger()
+  readonly executions = new Executions(this.#ledger, this.running)
   readonly #observers: Set<CoordinatorObserver>
   /** Created when this process becomes leader for the first time. */
   #time: TrustedTime | undefined
@@ -134,7 +136,8 @@ export class Coordinator {
    * Decides a transaction. If the request contains every vote, this takes one log entry; otherwise the leader first
    * collects the missing votes. A repeated request with the same txid and branches gets the same answer.
    */
-  commit(request: CommitRequest, reply: ReplyTo): void {
+  commit(packed: CommitRequest, reply: ReplyTo): void {
+    const request = unpackRequest(packed)
     const now = this.#refuse(request.clusterId) ?? this.#leadership?.commit(request, reply)
     if (now !== undefined) this.#answer(reply, now)
     else for (const observer of this.#observers) observer.requested?.(request.txid, request.branches, request.trace)
@@ -149,8 +152,9 @@ export class Coordinator {
 
   /** Decides abort durably, unless the transaction is decided already. The answer contains the decision. */
   abort(request: AbortRequest, reply: ReplyTo): void {
-    const now = this.#refuse(request.clusterId) ?? this.#leadership?.abort(request, reply)
+    const now = this.#refuse(request.clusterId) ?? this.#leadership?.abort(unpackRequest(request), reply)
     if (now !== undefined) this.#answer(reply, now)
+    for (const observer of this.#observers) observer.abortRequested?.()
   }
 
   /** Answers how a transaction ended. `InquireRequest.settle` says whether to abort an unknown one. */
@@ -371,22 +375,23 @@ export class Coordinator {
 
   /** Overrides, oldest first: all that wait for an acknowledgement, and the latest of the others. */
   get settlements(): readonly Settlement[] {
-    return this.#ledger.settlements
+    return unpackSettlements(this.#ledger.settlements)
   }
 
   /** The overrides that need an operator: not carried out, or against the decision. */
   get unacknowledged(): readonly Settlement[] {
-    return this.#ledger.unacknowledged
+    return unpackSettlements(this.#ledger.unacknowledged)
   }
 
   /** Lists transactions for operators, the open ones first, as far as this node has applied the log. */
   list(filter: ListFilter): TransactionView[] {
-    return this.#ledger.list(filter)
+    return this.#ledger.list(filter).map(unpackView)
   }
 
   /** Returns one transaction for operators; undefined when it is unknown or forgotten. */
   transaction(txid: Txid): TransactionView | undefined {
-    return this.#ledger.transaction(txid)
+    const view = this.#ledger.transaction(txid)
+    return view && unpackView(view)
   }
 
   status(): CoordinatorStatus {
@@ -501,6 +506,7 @@ export class Coordinator {
       finish: () => {
         assert(this.#leadership === undefined, 'a node that is being restored does not lead')
         restore.finish()
+        this.executions.restored()
         const { openCount, finishedCount, watermarkMs } = this.#ledger
         this.#logger.info({ openCount, finishedCount, watermarkMs }, 'the ledger was restored from a snapshot')
       },
@@ -508,6 +514,7 @@ export class Coordinator {
   }
 
   #carryOut(effects: LedgerEffect[]): void {
+    this.executions.note(effects)
     // Only the leader carries out effects. A new leader recomputes them.
     for (const effect of effects) this.#leadership?.carryOut(effect)
     effects.length = 0

@@ -8,6 +8,7 @@ import {
   type Txid,
 } from '../../base/index.ts'
 import type { BranchRecord, Decision, Outcome } from '../../protocol/index.ts'
+import { unpack } from './executions.ts'
 import type { CoordinatorObserver } from './observer.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
@@ -73,7 +74,7 @@ export class DecisionDelivery {
   /** Registers the branches that must receive the decision. `begin` then sends it. */
   add(txid: Txid, outcome: Outcome, branches: readonly BranchRecord[], decidingMs?: number): void {
     const decision = outcome.kind === 'committed' ? 'commit' : 'abort'
-    this.#undelivered.set(txid, new Delivery(this.#parts, txid, decision, branches, decidingMs))
+    this.#undelivered.set(txid, new Delivery(this.#parts, txid, decision, unpack(branches), decidingMs))
   }
 
   begin(txid: Txid): void {

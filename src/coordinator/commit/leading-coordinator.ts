@@ -30,6 +30,7 @@ import { guardedRefusal, refusal } from '../../protocol/index.ts'
 import type { Ledger, LedgerCommand, LedgerEffect } from '../ledger/index.ts'
 import { ClaimRecorder } from './claim-recorder.ts'
 import { DecisionDelivery, isRemote } from './decision-delivery.ts'
+import { unpack } from './executions.ts'
 import type { CoordinatorObserver } from './observer.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
@@ -296,7 +297,7 @@ export class LeadingCoordinator {
   carryOut(effect: LedgerEffect): void {
     switch (effect.kind) {
       case 'askVotes':
-        this.#askVotes(effect.txid, effect.timeoutMs, effect.branches)
+        this.#askVotes(effect.txid, effect.timeoutMs, unpack(effect.branches))
         break
       case 'decided':
         this.#decided(effect.txid, effect.outcome, effect.branches)

@@ -30,4 +30,6 @@ export interface CoordinatorObserver {
   refused?(code: RefusalCode): void
   /** An application's connection was lost, so it may have left prepared branches behind. */
   clientGone?(): void
+  /** An abort request has arrived. Its transaction may have been decided before. */
+  abortRequested?(): void
 }

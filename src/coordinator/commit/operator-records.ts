@@ -1,6 +1,7 @@
-import type { BranchId, Txid } from '../../base/index.ts'
+import { type BranchId, slotOf, type Txid } from '../../base/index.ts'
 import type { Settlement } from '../../protocol/index.ts'
 import type { LedgerCommand } from '../ledger/index.ts'
+import { unpackSettlements } from './executions.ts'
 
 /** The records of operators. They change no decision. */
 export type OperatorRecord = Extract<LedgerCommand, { kind: 'settle' | 'settled' | 'acknowledged' | 'guard' }>
@@ -46,7 +47,8 @@ export class OpenOverrides {
 
   /** Returns those of `branches` that have a pending override. @param settlements a new array after each change */
   of(settlements: readonly Settlement[], txid: Txid, branches: readonly BranchId[]): readonly BranchId[] {
-    if (settlements !== this.#settlements) this.#pending = settlements.filter(({ standing }) => standing === 'ordered')
+    if (settlements !== this.#settlements)
+      this.#pending = unpackSettlements(settlements.filter(({ standing }) => standing === 'ordered'))
     this.#settlements = settlements
     if (this.#pending.length === 0) return NONE
     return branches.filter((branch) => this.#pending.some((each) => each.txid === txid && each.branch === branch))
@@ -66,5 +68,5 @@ function isOperatorRecord(command: LedgerCommand): command is OperatorRecord {
 function keyOf(record: OperatorRecord): string {
   if (record.kind === 'guard') return `guard/${record.beforeMs}`
   const { kind, txid } = record
-  return [kind, txid, 'branch' in record ? record.branch : '', 'atMs' in record ? record.atMs : ''].join('/')
+  return [kind, txid, 'branch' in record ? slotOf(record.branch) : '', 'atMs' in record ? record.atMs : ''].join('/')
 }

@@ -1,6 +1,7 @@
 import { ByteWriter, type Clock, isArmed, type NodeId, type Timer } from '../../base/index.ts'
 import type { DecisionLog, ProposeResult } from '../../consensus/decision-log/index.ts'
 import { encodeCommands, type LedgerCommand } from '../ledger/index.ts'
+import { packCommand } from './executions.ts'
 import type { CoordinatorOptions } from './options.ts'
 import { hitRecord } from './record-crash-points.ts'
 
@@ -62,7 +63,8 @@ export class ProposalQueue {
   }
 
   add(proposal: LedgerProposal): void {
-    this.#proposals.push(proposal)
+    const command = packCommand(proposal.command)
+    this.#proposals.push(command === proposal.command ? proposal : { ...proposal, command })
     if (this.#scheduled || this.#stalledSinceMs !== undefined) return
     this.#scheduled = true
     this.#parts.schedule(this.#flushScheduled)

@@ -1,12 +1,12 @@
 import { BRANCHES_MAX } from '../../base/index.ts'
 import type { BranchRecord, Refusal } from '../../protocol/index.ts'
-import { guardedRefusal, joinedName, refusal, resourceOfJoined } from '../../protocol/index.ts'
+import { databaseParticipantName, guardedRefusal, refusal, resourceOfJoined } from '../../protocol/index.ts'
 import type { RefusalReason } from '../ledger/index.ts'
+import { pack } from './executions.ts'
 
 /** The limits of a participant's name and its evidence in the log, in characters. */
 const PARTICIPANT_CHARACTERS_MAX = 255
 const EVIDENCE_CHARACTERS_MAX = 1_024
-const ANY_RUN = '000000000000'
 
 /** Why these branches can't be committed; undefined when they can. Nothing has been done at this point. */
 export function checkCommitBranches(branches: readonly BranchRecord[]): Refusal | undefined {
@@ -23,7 +23,8 @@ export function checkCommitBranches(branches: readonly BranchRecord[]): Refusal 
 }
 
 /** Why these branches can't be recorded; undefined when they can. */
-export function checkAbortBranches(branches: readonly BranchRecord[]): Refusal | undefined {
+export function checkAbortBranches(named: readonly BranchRecord[]): Refusal | undefined {
+  const branches = pack(named)
   if (branches.length > BRANCHES_MAX) {
     return incomplete(`the request names ${branches.length} branches; a transaction has at most ${BRANCHES_MAX}`)
   }
@@ -58,7 +59,7 @@ export function nameSameBranches(a: readonly BranchRecord[], b: readonly BranchR
 export function causeName(participant: string | undefined): string | undefined {
   if (participant === undefined) return undefined
   const resource = resourceOfJoined(participant)
-  return resource === undefined ? participant.slice(0, PARTICIPANT_CHARACTERS_MAX) : joinedName(ANY_RUN, resource)
+  return resource === undefined ? participant.slice(0, PARTICIPANT_CHARACTERS_MAX) : databaseParticipantName(resource)
 }
 
 function incomplete(what: string): Refusal {

@@ -1,4 +1,6 @@
-import type { Txid } from '../../base/index.ts'
+import { RecentMap, type Txid } from '../../base/index.ts'
+
+const LEFT_MAX = 10_000
 
 /**
  * The transactions that connected applications report as running: undecided, and unknown to the log.
@@ -13,6 +15,13 @@ import type { Txid } from '../../base/index.ts'
  */
 export class RunningTransactions {
   readonly #byApplication = new Map<object, Set<Txid>>()
+  /** When the connection ended that had reported a transaction. */
+  readonly #leftMs = new RecentMap<Txid, number>(LEFT_MAX)
+  readonly #nowMs: () => number
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs
+  }
 
   /** Replaces the report of this application. */
   tell(application: object, txids: readonly Txid[]): void {
@@ -30,7 +39,12 @@ export class RunningTransactions {
 
   /** The application's connection has ended. */
   leave(application: object): void {
+    for (const txid of this.#byApplication.get(application) ?? []) this.#leftMs.set(txid, this.#nowMs())
     this.#byApplication.delete(application)
+  }
+
+  leftMs(txid: Txid): number | undefined {
+    return this.#leftMs.get(txid)
   }
 
   get isAny(): boolean {

@@ -2,5 +2,6 @@
 export { decodeCommands, encodeCommands } from './command-codec.ts'
 export * from './commands.ts'
 export { Ledger } from './ledger.ts'
+export { BUCKET_SPAN_MS } from './outcome-table.ts'
 export type { ListFilter } from './views.ts'
-export type { WitnessedBranch } from './witnessed.ts'
+export { type WitnessedBranch, withDatabaseInMark } from './witnessed.ts'

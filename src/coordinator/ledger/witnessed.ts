@@ -1,6 +1,12 @@
 import { type BranchId, type Txid, txidTimeMs } from '../../base/index.ts'
 import type { BranchRecord } from '../../protocol/transaction.ts'
-import { databaseOf, witnessTableOf } from '../../protocol/transaction.ts'
+import {
+  databaseOf,
+  executionOf,
+  withoutWitnessMark,
+  withWitnessMark,
+  witnessTableOf,
+} from '../../protocol/transaction.ts'
 import { COMMITTED, NAME_UNITS_MAX } from './outcome-word.ts'
 import type { LedgerState } from './state.ts'
 
@@ -17,13 +23,25 @@ export interface WitnessedBranch {
 // branches. Most transactions use the same few databases under the same numbers, so each such list is interned as a
 // name in OutcomeWords and costs no bytes per transaction.
 
+// For an execution it keeps the slot. Release 0.5.0 finds no database in an execution's name and writes `undefined`, and replicas must
+// agree on the list. So the database is in the mark, before the table: `3 undefined @stock`. A leader of 0.5.0 ignores such a line.
+
+/** The evidence of an execution, as the log stores it. */
+export function withDatabaseInMark(evidence: string | undefined, database: string): string | undefined {
+  const table = witnessTableOf(evidence)
+  return table === undefined
+    ? evidence
+    : withWitnessMark(withoutWitnessMark(evidence)!, `@${database}${table && ` ${table}`}`)
+}
+
 /** The list to keep; undefined when no branch left a row. Branches that do not fit into NAME_UNITS_MAX are omitted. */
 export function witnessList(branches: readonly BranchRecord[]): string | undefined {
   let list: string | undefined
   for (const record of branches) {
     const table = record.vote === 'readOnly' ? undefined : witnessTableOf(record.evidence)
     if (table === undefined) continue
-    const line = `${record.branch} ${databaseOf(record)}${table === '' ? '' : ` ${table}`}`
+    const database = executionOf(record) === undefined ? databaseOf(record) : undefined
+    const line = `${record.branch} ${database}${table === '' ? '' : ` ${table}`}`
     const longer = list === undefined ? line : `${list}\n${line}`
     if (longer.length <= NAME_UNITS_MAX) list = longer
   }
@@ -51,7 +69,7 @@ export function witnessedIn(state: LedgerState, database: string, page: number):
 
 function rowsIn(list: string, database: string): Omit<WitnessedBranch, 'txid'>[] {
   return list.split('\n').flatMap((line) => {
-    const [branch, name, ...table] = line.split(' ')
+    const [branch, name, ...table] = line.replace(' undefined @', ' ').split(' ')
     return name === database ? [{ branch: Number(branch) as BranchId, table: table.join(' ') }] : []
   })
 }

@@ -3,8 +3,8 @@ import { branch, CLUSTER, newTxid, settle, TestCoordinator } from '../../../lab/
 import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import { silentLogger } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
+import { databaseParticipantName } from '../../protocol/index.ts'
 import { ConfiguredParticipants } from './configured-participants.ts'
-import { databaseParticipantName } from './database-participants.ts'
 import { ParticipantRegistry } from './participant-registry.ts'
 
 const BRANCHES = ['flights', 'hotels'].map((name, at) => branch(at, databaseParticipantName(name), 'service'))

@@ -1,17 +1,20 @@
 import { toError } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { ResourceUnavailableError } from '../../databases/sql/index.ts'
+import { databaseParticipantName } from '../../protocol/index.ts'
 import { type RemoteParticipant, remoteDatabase } from '../commit/index.ts'
 import { ConfiguredInstance, type ConfiguredInstanceParts } from './configured-instance.ts'
-import { databaseParticipantName } from './database-participants.ts'
 import { messageForStatus } from './http/http-caller.ts'
 import type { HttpService } from './http/http-service.ts'
 import type { OpenedService } from './http/open-http-services.ts'
 import { type InDoubtSource, inDoubtSourceOf } from './in-doubt-source.ts'
 import type { ParticipantRegistry } from './participant-registry.ts'
 
-/** The maximum number of concurrent calls to one database. The resolver needs sessions from the same pool. */
-const DATABASE_CALLS_MAX = 4
+/** The maximum number of concurrent votes in one database, and of concurrent decisions. Every joined call needs one of each. */
+const DATABASE_CALLS_MAX = 8
+
+/** The size of a configured database's pool, which opens sessions on demand. Slow calls of one kind leave some for other work. */
+export const DATABASE_SESSIONS_MAX = DATABASE_CALLS_MAX + 4
 
 type SharedParts = Pick<ConfiguredInstanceParts, 'clusterId' | 'coordinator' | 'logger'> & {
   readonly registry: ParticipantRegistry

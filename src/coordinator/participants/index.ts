@@ -1,7 +1,7 @@
 /** How the coordinator reaches services, key-value stores and databases. */
-export { ConfiguredParticipants } from './configured-participants.ts'
+export { ConfiguredParticipants, DATABASE_SESSIONS_MAX } from './configured-participants.ts'
 export { connectedParticipants, NOT_CONNECTED } from './connected-participants.ts'
-export { databaseParticipantName, whenDatabasesEnded } from './database-participants.ts'
+export { whenDatabasesEnded } from './database-participants.ts'
 export { HttpStatusError } from './http/http-caller.ts'
 export type { HttpExchange, HttpPlace } from './http/http-exchange.ts'
 export { sendOnce } from './http/http-exchange.ts'

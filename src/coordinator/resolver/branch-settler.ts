@@ -1,4 +1,12 @@
-import { assert, type Clock, type ClusterId, type Logger, type Txid, unreachable } from '../../base/index.ts'
+import {
+  assert,
+  type Clock,
+  type ClusterId,
+  isExecution,
+  type Logger,
+  type Txid,
+  unreachable,
+} from '../../base/index.ts'
 import type { Evidence, PreparedBranch } from '../../databases/sql/index.ts'
 import type { BranchRecord, Decision, Knowledge } from '../../protocol/index.ts'
 import type { Coordinator, RemoteParticipant, UndeliveredDecision } from '../commit/index.ts'
@@ -10,6 +18,8 @@ export type ResolverCoordinator = Pick<
   | 'isLeading'
   | 'knowledge'
   | 'needsOperator'
+  | 'executions'
+  | 'running'
   | 'transaction'
   | 'inquire'
   | 'ack'
@@ -36,6 +46,9 @@ export interface BranchSettlerParts {
   readonly bounded: <T>(call: Promise<T>) => Promise<T>
 }
 
+const UNKNOWN_EXECUTION =
+  'a branch of a joined call is rolled back, because it is no longer known which ones its transaction committed. That is right unless the database has lost a commit in a failover'
+
 /**
  * Settles one prepared branch by the rules of the commit protocol. The resolver uses it.
  *
@@ -45,7 +58,7 @@ export interface BranchSettlerParts {
  * 3. "Unknown gid" is never success: a branch that is not listed any more is acknowledged only by evidence, or because
  *    it had to abort (a rolled back branch leaves nothing behind).
  * 4. P1: a commit covers only the branches that its record names. Another branch gave no vote that counted, so it is
- *    rolled back.
+ *    rolled back. That is ordinary for an execution of a joined call: a **stray**.
  */
 export class BranchSettler {
   readonly #parts: BranchSettlerParts
@@ -147,13 +160,16 @@ export class BranchSettler {
    * prepared is one of them: its database lost the commit that it had acknowledged.
    */
   #isCovered({ txid, branch, gid, isPromised = true, isEarly = false }: PreparedBranch): boolean {
-    const { coordinator } = this.#parts
+    const { coordinator, logger, remote } = this.#parts
+    if (isExecution(branch)) {
+      if (coordinator.executions.of(txid) === undefined) logger.warn({ resource: remote.name, gid }, UNKNOWN_EXECUTION)
+      return !coordinator.executions.isStray(txid, branch)
+    }
     // A branch that never voted has not acknowledged anything either, nor has one that is still listed since its early vote. They are
     // covered only while the commit waits for them.
     if (!isPromised || isEarly) return coordinator.awaited(txid)?.some((record) => record.branch === branch) ?? true
     const named = coordinator.transaction(txid)?.branches ?? []
     if (named.length === 0 || named.some((record) => record.branch === branch)) return true
-    const { logger, remote } = this.#parts
     logger.error(
       { resource: remote.name, gid },
       'a prepared branch is not among those that its transaction committed; it is rolled back',

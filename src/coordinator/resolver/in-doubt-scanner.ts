@@ -3,6 +3,7 @@ import {
   type ClusterId,
   ConcordatError,
   type Gid,
+  isExecution,
   type Logger,
   makeGid,
   type Prng,
@@ -106,11 +107,16 @@ export class InDoubtScanner {
    * A branch may have been left behind just now: scans at once (for databases that do not record times) and after the
    * grace time.
    */
-  alert(): void {
+  alert(delayMs = 0): void {
     if (!this.#running) return
-    const nowMs = this.#parts.clock.monotonicMs()
-    this.#want(nowMs)
-    this.#want(nowMs + this.#parts.options.graceMs + QUANTUM_MS)
+    const atMs = this.#parts.clock.monotonicMs() + delayMs
+    this.#want(atMs)
+    this.#want(atMs + this.#parts.options.graceMs + QUANTUM_MS)
+  }
+
+  /** Only databases have strays. The delay lets many transactions share a scan. */
+  expectStrays(): void {
+    if (this.#parts.remote.ended !== undefined) this.alert(QUANTUM_MS)
   }
 
   /** Resolves when a scan that begins after this call has ended, or when scanning has stopped. */
@@ -188,14 +194,15 @@ export class InDoubtScanner {
 
   /** Returns true when another scan is needed soon. */
   async #scan(startedMs: number): Promise<boolean> {
-    const { remote, clusterId, options } = this.#parts
-    const all = await this.#bounded(remote.inDoubt(clusterId)).catch((thrown: unknown) => {
+    const { remote, coordinator, clusterId, options } = this.#parts
+    const found = await this.#bounded(remote.inDoubt(clusterId)).catch((thrown: unknown) => {
       this.#inDoubtCount = undefined
       this.listing.failed()
       throw thrown
     })
+    const all = found.filter(({ txid, branch }) => !coordinator.executions.awaitsCaller(txid, branch))
     const listed = all.filter(({ cluster }) => cluster === clusterId)
-    const ages = this.#agesOf(all)
+    const ages = this.#agesOf(found)
     this.#updateStatus(listed, ages)
     this.listing.succeeded(all, ages)
     this.#noteOrphans(all, ages)
@@ -235,7 +242,9 @@ export class InDoubtScanner {
     const foundMs = this.#parts.clock.monotonicMs()
     // However long the election took, a commit request that waited for this leader may arrive only now. So an abort is
     // presumed only after its client had the grace time to reach this leader.
-    const mayPresume = foundMs - this.#startedMs >= this.#parts.options.graceMs
+    // An execution stays prepared during its caller's callback, so a caller also gets that time to reconnect.
+    const leftMs = isExecution(branch.branch) ? this.#parts.coordinator.running.leftMs(branch.txid) : undefined
+    const mayPresume = foundMs - Math.max(this.#startedMs, leftMs ?? this.#startedMs) >= this.#parts.options.graceMs
     if (!(await this.#settler.settlePrepared(branch, mayPresume))) return
     if (this.#inDoubtCount !== undefined) this.#inDoubtCount--
     this.listing.ended(branch.gid)

@@ -1,5 +1,5 @@
 import type { Logger } from '../../base/index.ts'
-import { type ClusterId, type Gid, makeGid, toError, txidTimeMs } from '../../base/index.ts'
+import { type ClusterId, type Gid, makeGid, slotOf, toError, txidTimeMs } from '../../base/index.ts'
 import type { WitnessRows } from '../../databases/sql/index.ts'
 import type { WitnessedBranch } from '../ledger/index.ts'
 import type { ResolverCoordinator } from './branch-settler.ts'
@@ -9,7 +9,15 @@ export interface LostBranchesParts {
   readonly rows: Pick<WitnessRows, 'serverRun' | 'missing'>
   readonly coordinator: Pick<
     ResolverCoordinator,
-    'finishedPages' | 'witnessed' | 'transaction' | 'heuristic' | 'evidenceBoundMs' | 'isLeading' | 'guard' | 'lost'
+    | 'finishedPages'
+    | 'executions'
+    | 'witnessed'
+    | 'transaction'
+    | 'heuristic'
+    | 'evidenceBoundMs'
+    | 'isLeading'
+    | 'guard'
+    | 'lost'
   >
   readonly clusterId: ClusterId
   readonly logger: Logger
@@ -122,11 +130,15 @@ export class LostBranches {
     }
   }
 
+  /** The gid of a slot also finds the row of an execution whose number is no longer known. */
   #gidOf({ txid, branch }: WitnessedBranch): Gid {
-    return makeGid(this.#parts.clusterId, txid, branch)
+    const { coordinator, clusterId } = this.#parts
+    return makeGid(clusterId, txid, coordinator.executions.of(txid)?.find((each) => slotOf(each) === branch) ?? branch)
   }
 
   #isKnown({ txid, branch }: WitnessedBranch): boolean {
-    return this.#parts.coordinator.transaction(txid)?.heuristics.some((found) => found.branch === branch) === true
+    return (
+      this.#parts.coordinator.transaction(txid)?.heuristics.some((found) => slotOf(found.branch) === branch) === true
+    )
   }
 }

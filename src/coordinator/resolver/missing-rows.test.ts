@@ -2,6 +2,9 @@ import { expect, test } from 'vitest'
 import { CLUSTER } from '../../../lab/support/coordinator/coordinator.ts'
 import { type BranchId, makeGid, makeTxid, silentLogger, type Txid } from '../../base/index.ts'
 import type { WitnessRows } from '../../databases/sql/index.ts'
+import { Executions } from '../commit/executions.ts'
+import { RunningTransactions } from '../commit/running-transactions.ts'
+import { Ledger } from '../ledger/index.ts'
 import { LostBranches, type LostBranchesParts } from './lost-branches.ts'
 
 const BRANCH = 0 as BranchId
@@ -23,6 +26,7 @@ function lostBoth(
     coordinator: {
       isLeading: true,
       finishedPages: [0],
+      executions: new Executions(new Ledger(), new RunningTransactions(() => 0)),
       witnessed: () => [old, young].map((txid) => ({ txid, branch: BRANCH, table: '' })),
       transaction: () => undefined,
       evidenceBoundMs: () => 0,

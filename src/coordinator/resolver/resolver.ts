@@ -1,6 +1,6 @@
 import type { SeamPoints } from '../../base/index.ts'
 import { type Clock, type ClusterId, type Logger, Prng, silentLogger, type Txid, withPoints } from '../../base/index.ts'
-import { databaseOf, type RecoverySource } from '../../protocol/index.ts'
+import { databaseOf, PLACEHOLDER_BRANCH, type RecoverySource } from '../../protocol/index.ts'
 import type { RemoteParticipant } from '../commit/index.ts'
 import type { ResolverCoordinator } from './branch-settler.ts'
 import { InDoubtScanner } from './in-doubt-scanner.ts'
@@ -72,6 +72,9 @@ export class Resolver {
       leading: () => this.#begin(),
       following: () => this.#end(),
       clientGone: () => this.scan(),
+      // These requests end a transaction whose calls may have left executions that no request names.
+      abortRequested: () => this.#expectStrays(),
+      requested: (_txid, [first]) => first?.participant === PLACEHOLDER_BRANCH.participant && this.#expectStrays(),
     })
     if (this.#parts.coordinator.isLeading) this.#begin()
   }
@@ -108,6 +111,10 @@ export class Resolver {
     this.#unobserve?.()
     this.#unobserve = undefined
     this.#end()
+  }
+
+  #expectStrays(): void {
+    for (const scanner of this.#scanners) scanner.expectStrays()
   }
 
   #begin(): void {

@@ -1,6 +1,6 @@
 import { makeGid } from '../../base/index.ts'
 import type { BranchRecord, ClaimReply, DeadlockVictim, Refusal } from '../../protocol/index.ts'
-import { databaseOf, refusal } from '../../protocol/index.ts'
+import { databaseOf, executionOf, refusal } from '../../protocol/index.ts'
 import { type Connection, type Message, UNCONFIGURED_MAX } from '../../protocol/wire/index.ts'
 import type { Authorizer, Caller, Denial } from '../access/index.ts'
 import { type ClientLimits, ClientQuota } from '../access/index.ts'
@@ -162,6 +162,8 @@ export class ClientSession extends ServerSession implements WaitSource {
   #withVerifiedVote({ clusterId, txid }: Extract<Message, { kind: 'commit' }>, record: BranchRecord): BranchRecord {
     const { branch, kind, participant, vote, evidence } = record
     if (kind === 'local') return record
+    // Only the evidence from the service says whether an execution has written a witness row.
+    if (executionOf(record) !== undefined) return { ...record, vote: undefined }
     const isVote =
       vote === 'commit' &&
       evidence !== undefined &&

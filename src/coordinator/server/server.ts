@@ -51,6 +51,7 @@ import type { InspectedDatabase } from '../participants/index.ts'
 import {
   ConfiguredParticipants,
   connectedParticipants,
+  DATABASE_SESSIONS_MAX,
   type OpenedService,
   openHttpServices,
   ParticipantRegistry,
@@ -499,7 +500,11 @@ function noStore(name: string): Rejected {
 async function openResources(resources: ServerConfig['resources']): Promise<readonly Resource<unknown>[]> {
   return await Promise.all(
     resources.map(async ({ name, kind, url, witness }) => {
-      const resource = await resourceFromUrl(url, witness === undefined ? { name } : { name, witness })
+      const resource = await resourceFromUrl(
+        url,
+        witness === undefined ? { name } : { name, witness },
+        DATABASE_SESSIONS_MAX,
+      )
       if (resource.kind === kind) return resource
       await resource.inDoubt.close()
       throw new ConfigError(

@@ -14,7 +14,12 @@ const CONNECT_MS_MAX = 5_000
  * @param database replaces the one in the URL
  * @throws DriverMissingError when mysql2 is not installed
  */
-export async function mysqlFromUrl(url: string, options: MysqlOptions, database?: string): Promise<Resource<unknown>> {
+export async function mysqlFromUrl(
+  url: string,
+  options: MysqlOptions,
+  database?: string,
+  sessionsMax = SESSIONS_MAX,
+): Promise<Resource<unknown>> {
   const loaded = await import(/* webpackIgnore: true */ 'mysql2').catch((cause: unknown) => {
     throw new DriverMissingError('no MySQL driver is installed; run "npm install mysql2"', { cause })
   })
@@ -22,7 +27,7 @@ export async function mysqlFromUrl(url: string, options: MysqlOptions, database?
   const pool = loaded.default.createPool({
     uri,
     ...(database !== undefined && { database }),
-    connectionLimit: SESSIONS_MAX,
+    connectionLimit: sessionsMax,
     connectTimeout: CONNECT_MS_MAX,
   })
   const close = (): Promise<void> => new Promise((resolve) => pool.end(() => resolve()))

@@ -1,6 +1,12 @@
 import { type ClusterId, GID_PREFIX, type Gid, parseGid, txidTimeMs } from '../../base/index.ts'
 import type { BranchIdentity, WitnessEntry, WitnessRange } from '../sql/index.ts'
-import { mysqlJoinedDelete, ResourceMisconfiguredError, witnessRowsIn } from '../sql/index.ts'
+import {
+  gidPrefixesOf,
+  matchWitnessRows,
+  mysqlJoinedDelete,
+  ResourceMisconfiguredError,
+  witnessRowsIn,
+} from '../sql/index.ts'
 import { Errno, errnoOf, isDenied, isInaccessible } from './errors.ts'
 import { NO_LIMIT } from './own-statements.ts'
 import type { Run } from './shapes.ts'
@@ -100,8 +106,7 @@ export class WitnessTable {
    */
   async missing(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
     try {
-      const there = new Set(await this.present(run, gids))
-      const missing = gids.filter((gid) => !there.has(gid))
+      const { missing } = matchWitnessRows(gids, await this.present(run, gids))
       if (missing.length === 0) return missing
       // Another fleet with the same name may have deleted old rows, by its own watermark.
       const horizonMs = await this.horizonMs(run, parseGid(missing[0]!)!.cluster)
@@ -113,12 +118,14 @@ export class WitnessTable {
     }
   }
 
-  /** Those of `gids` that have a row. */
+  /** The rows of `gids`. */
   async present(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
-    const names = gids.map((gid) => `'${gid}'`).join(', ')
-    return (await run(`SELECT gid FROM ${this.quoted} WHERE gid IN (${names}) ${NO_LIMIT}`)).map(
-      ({ gid }) => String(gid) as Gid,
-    )
+    const ranges = gidPrefixesOf(gids).map((prefix) => `gid BETWEEN '${prefix}0' AND '${prefix}z'`)
+    const rows = await run(`SELECT gid FROM ${this.quoted} WHERE ${ranges.join(' OR ')} ${NO_LIMIT}`)
+    return matchWitnessRows(
+      gids,
+      rows.map(({ gid }) => String(gid) as Gid),
+    ).present
   }
 
   async page(run: Run, range: WitnessRange): Promise<readonly WitnessEntry[]> {

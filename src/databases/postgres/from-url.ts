@@ -31,8 +31,10 @@ export async function openPostgresUrl(
   url: string,
   options: PostgresOptions,
   database: string | undefined,
+  max = SESSIONS_MAX,
 ): Promise<Resource<unknown>> {
-  const { driver, close } = (await openPg(url, database)) ?? (await openPostgresJs(url, database)) ?? noDriver()
+  const { driver, close } =
+    (await openPg(url, database, max)) ?? (await openPostgresJs(url, database, max)) ?? noDriver()
   return new PostgresResource(options, driver, close)
 }
 
@@ -41,13 +43,13 @@ interface OwnPool {
   readonly close: () => Promise<void>
 }
 
-async function openPg(url: string, database: string | undefined): Promise<OwnPool | undefined> {
+async function openPg(url: string, database: string | undefined, max: number): Promise<OwnPool | undefined> {
   const loaded = await import(/* webpackIgnore: true */ 'pg').catch(() => undefined)
   if (loaded === undefined) return undefined
   const pool = new loaded.default.Pool({
     connectionString: url,
     Client: pgClientIn(loaded.default.Client, database),
-    max: SESSIONS_MAX,
+    max,
     connectionTimeoutMillis: CONNECT_MS_MAX,
     allowExitOnIdle: true,
     application_name: APPLICATION_NAME,
@@ -57,12 +59,12 @@ async function openPg(url: string, database: string | undefined): Promise<OwnPoo
   return { driver: pgDriver(pool as unknown as PgPoolShape), close: () => pool.end() }
 }
 
-async function openPostgresJs(url: string, database: string | undefined): Promise<OwnPool | undefined> {
+async function openPostgresJs(url: string, database: string | undefined, max: number): Promise<OwnPool | undefined> {
   const loaded = await import(/* webpackIgnore: true */ 'postgres').catch(() => undefined)
   if (loaded === undefined) return undefined
   const sql = loaded.default(url, {
     ...(database !== undefined && { database }),
-    max: SESSIONS_MAX,
+    max,
     connect_timeout: CONNECT_MS_MAX / 1000,
     connection: { application_name: APPLICATION_NAME },
     onnotice: () => {},

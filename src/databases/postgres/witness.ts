@@ -1,6 +1,6 @@
 import { type ClusterId, GID_PREFIX, type Gid, parseGid, type Txid, txidTimeMs } from '../../base/index.ts'
 import type { SetupProblem, WitnessEntry, WitnessRange, WitnessRows } from '../sql/index.ts'
-import { quoted, ResourceMisconfiguredError, witnessRowsIn } from '../sql/index.ts'
+import { gidPrefixesOf, matchWitnessRows, quoted, ResourceMisconfiguredError, witnessRowsIn } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { isReadOnly, isRefusal } from './errors.ts'
 import { elementsOf } from './result-values.ts'
@@ -101,14 +101,13 @@ export class PostgresWitness {
 
   /** A row that is hidden only fails to prove it. */
   async provesCommit(run: Run, gid: Gid): Promise<boolean> {
-    return (await this.exists(run)) && (await this.#missing(run, [gid])).length === 0
+    return (await this.exists(run)) && (await this.#match(run, [gid])).present.includes(gid)
   }
 
-  /** Those of `gids` that have a row. @throws HiddenRowsError */
+  /** The rows of `gids`. @throws HiddenRowsError */
   async present(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
     if (!(await this.exists(run))) return []
-    const missing = await this.#ifVisible(run, await this.#missing(run, gids))
-    return gids.filter((gid) => !missing.includes(gid))
+    return await this.#ifVisible(run, (await this.#match(run, gids)).present)
   }
 
   /**
@@ -129,7 +128,7 @@ export class PostgresWitness {
   rows(call: <T>(work: (run: Run) => Promise<T>) => Promise<T>): WitnessRows {
     return {
       serverRun: () => call(async (run) => String((await run(SERVER_RUN)).rows[0]?.run)),
-      missing: (gids) => call(async (run) => this.#ifVisible(run, await this.#missing(run, gids))),
+      missing: (gids) => call(async (run) => this.#ifVisible(run, (await this.#match(run, gids)).missing)),
       page: (range) => call((run) => this.#page(run, range)),
       horizonMs: (cluster) => call((run) => this.#horizonMs(run, cluster)),
     }
@@ -161,12 +160,14 @@ export class PostgresWitness {
     return found
   }
 
-  async #missing(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
-    const asked = `unnest('{${gids.join(',')}}'::text[]) AS asked (gid)`
-    const { rows } = await run(
-      `SELECT gid FROM ${asked} WHERE NOT EXISTS (SELECT FROM ${this.#table} AS kept WHERE kept.gid = asked.gid)`,
+  /** OFFSET keeps the planner from flattening the subquery, so that each prefix is one search in the index. */
+  async #match(run: Run, gids: readonly Gid[]): Promise<ReturnType<typeof matchWitnessRows>> {
+    const { rows } = await run(`SELECT gid FROM unnest('{${gidPrefixesOf(gids).join(',')}}'::text[]) AS asked (prefix),
+      LATERAL (SELECT gid FROM ${this.#table} WHERE gid > prefix AND gid < prefix || 'z' OFFSET 0) AS kept`)
+    return matchWitnessRows(
+      gids,
+      rows.map(({ gid }) => String(gid) as Gid),
     )
-    return rows.map(({ gid }) => String(gid) as Gid)
   }
 
   async #ensure(run: Run, privileges: string, tryPrivileges: () => Promise<void>): Promise<void> {

@@ -175,7 +175,7 @@ export type {
   WitnessRange,
   WitnessRows,
 } from './prepared-branches.ts'
-export { committedSiblings, witnessRowsIn } from './prepared-branches.ts'
+export { committedSiblings, gidPrefixesOf, matchWitnessRows, witnessRowsIn } from './prepared-branches.ts'
 export type { PreparedSlots } from './prepared-slot-gate.ts'
 export { admissionLimit, PreparedSlotGate } from './prepared-slot-gate.ts'
 export type {

@@ -1,5 +1,5 @@
 import type { BranchId, ClusterId, Gid, Txid } from '../../base/index.ts'
-import { BRANCHES_MAX, type Clock, GID_PREFIX, makeGid, waitAtMost } from '../../base/index.ts'
+import { BRANCHES_MAX, type Clock, GID_PREFIX, makeGid, parseGid, slotOf, waitAtMost } from '../../base/index.ts'
 import type { WitnessEvidence } from '../../protocol/index.ts'
 
 /** Which branch of which transaction; a database adapter makes its gid or XA xid from it. */
@@ -81,7 +81,7 @@ export interface PreparedBranches {
   confirmEnded?(branches: readonly UnlistedBranch[], place?: BranchPlace): Promise<void>
   /** @param token what `prepare` returned as evidence, if it is known */
   evidence(identity: BranchIdentity, token: string | undefined): Promise<Evidence>
-  /** Those of `gids` that have a witness row, which proves that they committed. Without this method, none has. */
+  /** The witness rows of `gids` (see `matchWitnessRows`), which prove that they committed. Without this method, there are none. */
   witnessed?(gids: readonly Gid[]): Promise<readonly Gid[]>
   /**
    * Forgets evidence kept in the database (witness rows) of transactions made before `beforeMs` (txid time).
@@ -102,7 +102,7 @@ export interface WitnessRows {
   /** Identifies this run of the server. Changes after a restart, a failover or a restore. */
   serverRun(): Promise<string>
   /**
-   * Those of `gids` that have no row.
+   * Those of `gids` that have no row; see `matchWitnessRows`.
    *
    * @param table the table that their evidence names; empty if the database has only one
    */
@@ -132,6 +132,24 @@ export function witnessRowsIn({ cluster, after, last, limit }: WitnessRange): st
   return `WHERE gid > ${behind(after)} AND gid < ${behind(last)} ORDER BY gid LIMIT ${limit}`
 }
 
+/** What the gids of each transaction among `gids` begin with. */
+export function gidPrefixesOf(gids: readonly Gid[]): readonly string[] {
+  return [...new Set(gids.map((gid) => gid.slice(0, gid.lastIndexOf('_') + 1)))]
+}
+
+/** Compares `gids` with the rows of their transactions. The gid of a slot matches any execution in it, because at most one commits. */
+export function matchWitnessRows(
+  gids: readonly Gid[],
+  rows: readonly Gid[],
+): Record<'present' | 'missing', readonly Gid[]> {
+  const namesOf = (row: Gid): Gid[] => [row, row.replace(/\d+$/, (number) => String(slotOf(Number(number)))) as Gid]
+  const [asked, found] = [new Set(gids), new Set(rows.flatMap(namesOf))]
+  return {
+    present: rows.filter((row) => namesOf(row).some((name) => asked.has(name))),
+    missing: gids.filter((gid) => !found.has(gid)),
+  }
+}
+
 /** The branches of a transaction whose witness rows prove that they committed. Never rejects. */
 export async function committedSiblings(
   databases: readonly { readonly name: string; readonly inDoubt: Pick<PreparedBranches, 'witnessed'> }[],
@@ -147,7 +165,7 @@ export async function committedSiblings(
   const answers = await Promise.all(asked)
   return {
     committed: answers.flatMap(({ name, witnessed = [] }) =>
-      witnessed.map((gid) => ({ branch: gids.indexOf(gid), resource: name })),
+      witnessed.map((gid) => ({ branch: parseGid(gid)!.branch, resource: name })),
     ),
     unread: answers.filter(({ witnessed }) => witnessed === undefined).map(({ name }) => name),
   }

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import { printLine } from '../../base/terminal.ts'
-import type { TransactionView } from '../../protocol/index.ts'
+import { resourceOfJoined, type TransactionView } from '../../protocol/index.ts'
 import { addCoordinatorOptions, type CoordinatorFlags } from './connection-options.ts'
 import { wholeNumber } from './flag-values.ts'
 import { askAfterElection } from './leader-requests.ts'
@@ -42,7 +42,9 @@ function print(found: readonly TransactionView[]): void {
     found.map((each) => [
       each.txid,
       each.state,
-      each.branches.map(({ branch, participant }) => `${branch}:${participant}`).join(' ') || '-',
+      each.branches
+        .map(({ branch, participant }) => `${branch}:${resourceOfJoined(participant) ?? participant}`)
+        .join(' ') || '-',
       note(each),
     ]),
   )

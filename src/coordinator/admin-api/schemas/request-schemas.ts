@@ -1,9 +1,9 @@
 import * as z from 'zod'
-import { parseBranchId, parseNodeId, parseTxid } from '../../../base/index.ts'
+import { parseBranchNumber, parseNodeId, parseTxid } from '../../../base/index.ts'
 import { address, checkedBy } from '../../config/index.ts'
 
 const txid = checkedBy(z.string(), parseTxid)
-const branch = checkedBy(z.number(), parseBranchId)
+const branch = checkedBy(z.number(), parseBranchNumber)
 const node = checkedBy(z.number(), parseNodeId)
 /** The cluster in a gid, so that a transaction of another cluster can be refused. */
 const cluster = z.string().optional()

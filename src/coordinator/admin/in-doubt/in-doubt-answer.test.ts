@@ -59,6 +59,7 @@ function handlerOf(given: Given): InDoubtSurvey {
       list: () => [],
       knowledge,
       isForeign: () => false,
+      executions: { isStray: () => false, awaitsCaller: () => false },
       needsOperator: (txid: Txid) => txid === given.guarded,
       transaction: () =>
         participant === undefined ? undefined : { branches: [{ branch: BRANCH, kind: 'local', participant }] },

@@ -205,9 +205,18 @@ export class InDoubtSurvey {
       ...where,
       ageMs: Math.round(Math.max(0, ageMs ?? clock.wallMs() - txidTimeMs(branch.txid))),
       ageIsBound: ageMs === undefined,
-      decision: isOrphan ? { kind: 'unknown' } : coordinator.knowledge(branch.txid),
+      ...(isOrphan ? { decision: { kind: 'unknown' } } : this.#decisionOn(branch)),
       guarded: isOrphan || coordinator.needsOperator(branch.txid),
       ...(isOrphan && { orphan: true }),
+    }
+  }
+
+  #decisionOn({ txid, branch }: Pick<BranchInDoubt, 'txid' | 'branch'>): Pick<InDoubtBranch, 'decision' | 'isStray'> {
+    const { coordinator } = this.#parts
+    if (coordinator.executions.isStray(txid, branch))
+      return { decision: { kind: 'aborted', reason: 'presumed', participant: undefined }, isStray: true }
+    return {
+      decision: coordinator.executions.awaitsCaller(txid, branch) ? { kind: 'preparing' } : coordinator.knowledge(txid),
     }
   }
 

@@ -1,4 +1,4 @@
-import { type BranchId, parseGid, type Txid, toError } from '../../../base/index.ts'
+import { type BranchId, parseGid, slotOf, type Txid, toError } from '../../../base/index.ts'
 import type { BranchIdentity, Evidence, Resource, SettleResult } from '../../../databases/sql/index.ts'
 import { type BranchRecord, type Decision, databaseOf, type Settlement } from '../../../protocol/index.ts'
 import type { ForceAnswer, InDoubtBranch, SettleAnswer } from '../../admin-api/index.ts'
@@ -28,7 +28,7 @@ type Force = AdminParameters<'settle.force'>
  *
  * Invariants:
  * 1. P2: no decision changes. An unknown transaction is presumed aborted (P5) before one of its branches is settled.
- * 2. The override is in the log before it reaches the database, with operator, reason and evidence.
+ * 2. The override is in the log before it reaches the database, with operator, reason and evidence. A stray needs none.
  * 3. A branch is settled against the decision, or without one, only if the operator explicitly asked for that.
  * 4. "Unknown gid" is never success: evidence proves how the branch ended, or the result stays unknown.
  * 5. Each branch has at most one override in progress.
@@ -49,7 +49,7 @@ export class BranchForcer {
    * @throws the errors of settle-errors.ts, NotLeaderError
    */
   async force(force: Force, { from, requireApproval }: Omit<RequestAuthor, 'caller'>): Promise<ForceAnswer> {
-    const key = `${force.txid}/${force.branch}`
+    const key = `${force.txid}/${slotOf(force.branch)}`
     if (this.#inProgress.has(key))
       throw new SettleUnfinishedError(
         'another override for this branch is in progress. Wait for its result, then repeat this one if it is still needed',
@@ -72,6 +72,7 @@ export class BranchForcer {
     const branches = surveyed.branches.filter(({ endedBy, isListed }) => endedBy === 'coordinators' && isListed)
     const unseen = surveyed.unseen.filter(({ resource }) => this.#isDatabase(resource))
     const found = branches.find((each) => each.branch === branch)
+    if (found?.isStray) return await this.#rollBackStray(force, found)
     const ended = coordinator.needsOperator(txid) ? await settleLog.endedOf(txid, surveyed.branches, waitMs) : []
     const known = (): KnownDecision => settleLog.known(txid, surveyed.branches, ended)
     assertMeant(known(), action, mean)
@@ -97,6 +98,29 @@ export class BranchForcer {
     const settlement = settleLog.lastOf(txid, branch)
     if (settlement === undefined) throw notRecordedError()
     return { cluster: clusterId, node, settlement, decision: known().decision, unasked: [] }
+  }
+
+  /** Does at once what the resolver would do. The log would attribute a record to the committed branch in the same slot. */
+  async #rollBackStray(
+    { txid, branch, action, by, reason, waitMs }: Force,
+    found: InDoubtBranch,
+  ): Promise<ForceAnswer> {
+    const { coordinator, resources, clusterId, node, clock } = this.#parts
+    if (action === 'commit')
+      throw new SettleNotPreparedError(
+        `${txid} committed without branch ${branch}, so that can only be rolled back. Nothing was changed.`,
+      )
+    const resource = resources.find(({ name }) => name === found.resource)!
+    const { kind } = await this.#callDatabase(resource, parseGid(found.gid)!, action, waitMs)
+    if (kind === 'busy')
+      throw new SettleBusyError(
+        `the session that prepared branch ${branch} is still connected to ${resource.name}. Nothing was changed.`,
+      )
+    if (kind === 'unknownGid') throw notPrepared(txid, branch, undefined)
+    coordinator.recovered(txid, branch, resource.name, action, 'operator')
+    const result = { found: 'aborted', standing: 'asDecided', acknowledged: false } as const
+    const settlement = { txid, branch, action, by, reason, evidence: '', atMs: clock.wallMs(), ...result }
+    return { cluster: clusterId, node, settlement, decision: found.decision, unasked: [] }
   }
 
   #isDatabase(name: string): boolean {

@@ -1,3 +1,4 @@
+import { isExecution } from '../../../base/index.ts'
 import type { Knowledge, TransactionView } from '../../../protocol/index.ts'
 import type { InDoubtBranch } from '../../admin-api/index.ts'
 
@@ -26,6 +27,8 @@ interface Known {
 export function evidenceJson({ node, mean, decision, guarded, otherCluster, view, found, prepared }: Known): string {
   const branches = view?.branches.map(({ branch, kind, participant, vote }) => ({ branch, kind, participant, vote }))
   const known = {
+    // The record has room only for the slot (coordinator/commit/executions.ts).
+    execution: isExecution(found.branch) ? found.branch : undefined,
     node,
     mean,
     decision,

@@ -1,4 +1,4 @@
-import type { Knowledge, Settlement } from '../../../protocol/index.ts'
+import { type Knowledge, resourceOfJoined, type Settlement } from '../../../protocol/index.ts'
 
 /** How a branch ended. */
 export const FOUND = { committed: 'committed', aborted: 'rolled back', none: 'ended, result unknown' } as const
@@ -28,5 +28,5 @@ export function describeSettlement({ action, found, standing, acknowledged }: Se
 
 /** Why a transaction aborted, and which participant caused it. */
 export function describeAbort({ reason, participant }: Extract<Knowledge, { kind: 'aborted' }>): string {
-  return participant === undefined ? reason : `${reason} by ${participant}`
+  return participant === undefined ? reason : `${reason} by ${resourceOfJoined(participant) ?? participant}`
 }

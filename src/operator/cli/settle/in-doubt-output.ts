@@ -75,8 +75,8 @@ export interface Legend<Branch> {
 }
 
 const OF_COORDINATORS: Legend<InDoubtBranch> = {
-  decisionOf: ({ decision, orphan, guarded, isPromised }) =>
-    `${decision.kind}${orphan ? ' (orphan)' : guarded ? ' (guarded)' : ''}${isPromised === false ? ', no vote' : ''}`,
+  decisionOf: ({ decision, orphan, guarded, isPromised, isStray }) =>
+    `${decision.kind}${orphan ? ' (orphan)' : guarded ? ' (guarded)' : ''}${isPromised === false ? ', no vote' : isStray ? ' (left out of the commit)' : ''}`,
   printMeanings,
 }
 

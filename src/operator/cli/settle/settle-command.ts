@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Command, Option } from 'commander'
-import { type BranchId, ConcordatError, parseBranchId } from '../../../base/index.ts'
+import { type BranchId, ConcordatError, parseBranchNumber } from '../../../base/index.ts'
 import { printLine } from '../../../base/terminal.ts'
 import {
   assertMeant,
@@ -8,6 +8,7 @@ import {
   type ForceAnswer,
   type Meant,
   type SettleAnswer,
+  standingOf,
 } from '../../../coordinator/admin-api/index.ts'
 import type { Decision } from '../../../protocol/index.ts'
 import { confirmPhrase } from '../confirmation.ts'
@@ -152,10 +153,12 @@ async function force(target: Target, action: Decision, flags: SettleFlags): Prom
   if (!flags.json) printTransaction(known)
   const mean = meantBy(flags)
   // The leader checks this too; here it avoids asking for confirmation of an override that will be refused.
-  assertMeant({ ...known, txid }, action, mean)
+  const held = known.prepared.find((each) => each.branch === branch)
+  const decided = { ...known, txid, decision: held?.isStray ? held.decision : known.decision }
+  assertMeant(decided, action, mean)
   const reason = await overrideReason(flags, `${action} branch ${branch}`, REASON_STORED_IN)
-  const resource = known.prepared.find((each) => each.branch === branch)?.resource ?? `branch ${branch}`
-  await confirmPhrase(confirmationPhrase(action, resource, known.forcing[action]), flags.yes === true)
+  const resource = held?.resource ?? `branch ${branch}`
+  await confirmPhrase(confirmationPhrase(action, resource, standingOf(decided, action)), flags.yes === true)
   const override = {
     txid,
     branch,
@@ -167,8 +170,7 @@ async function force(target: Target, action: Decision, flags: SettleFlags): Prom
     ...aloneOf(flags),
   }
   const accepted = await askWithRetry(flags, { method: 'settle.force', ...override }, { steps: OVERRIDE_STEPS })
-  const isParticipants = known.prepared.some((each) => each.branch === branch && each.endedBy === 'participant')
-  const answer = isParticipants ? await awaitParticipant(accepted, target, flags) : accepted
+  const answer = held?.endedBy === 'participant' ? await awaitParticipant(accepted, target, flags) : accepted
   if (flags.json) printJson({ ...answer, before: known })
   else printForced(answer)
   if (!endedAsRequested(answer)) process.exitCode = ExitCode.failed
@@ -233,5 +235,5 @@ function meantBy({ againstDecision, withoutDecision }: SettleFlags): Meant {
 }
 
 function branchNumber(text: string): BranchId {
-  return parseBranchId(/^\d+$/.test(text) ? Number(text) : Number.NaN)
+  return parseBranchNumber(/^\d+$/.test(text) ? Number(text) : Number.NaN)
 }

@@ -1,6 +1,7 @@
 import { bold, printLine, red } from '../../../base/terminal.ts'
 import type { ForceAnswer, ForceStanding, InDoubtBranch, SettleAnswer } from '../../../coordinator/admin-api/index.ts'
 import type { BranchRecord, Decision, Knowledge, Settlement } from '../../../protocol/index.ts'
+import { databaseOf } from '../../../protocol/index.ts'
 import { describeMs, printTable } from '../output.ts'
 import { describeAbort, describeSettlement, FOUND } from './descriptions.ts'
 import { describeHeld, ORPHAN, printDetails, printSiblings } from './in-doubt-output.ts'
@@ -65,8 +66,9 @@ export function printSettlements(settlements: readonly Settlement[]): void {
 
 /** Prints how a forced branch ended. */
 export function printForced({ settlement }: ForceAnswer): void {
-  const { txid, branch, standing } = settlement
-  const line = `\nbranch ${branch} of ${txid}: ${describeSettlement(settlement)}. The log records this with your name and reason.`
+  const { txid, branch, standing, evidence } = settlement
+  const recorded = evidence === '' ? '' : ' The log records this with your name and reason.'
+  const line = `\nbranch ${branch} of ${txid}: ${describeSettlement(settlement)}.${recorded}`
   printLine(standing === 'asDecided' ? line : red(line))
   if (standing !== 'asDecided')
     printLine(`concordat in-doubt reports it until you run: concordat settle ${txid} --acknowledge --reason "…"`)
@@ -82,7 +84,9 @@ function printOptions({ prepared, forcing, guarded }: TransactionState): void {
     printLine(
       `Only ${name} can end its branch, and it does so as soon as it receives the decision. Check that it runs and reaches the coordinators: concordat status`,
     )
-  if (prepared.some(({ endedBy, isListed }) => (endedBy === 'coordinators' || guarded) && isListed))
+  if (
+    prepared.some(({ endedBy, isListed, isStray }) => (endedBy === 'coordinators' || guarded) && isListed && !isStray)
+  )
     for (const action of ['commit', 'abort'] as const) printStanding(action, forcing[action])
 }
 
@@ -120,7 +124,7 @@ function row(
   const finding = transaction?.heuristics.find(({ branch }) => branch === number)
   const proof = ended.find(({ branch }) => branch === number)?.evidence
   const byHand = settlements.findLast((each) => each.branch === number && each.action !== 'acknowledge')?.found
-  const location = held?.resource ?? record?.participant
+  const location = held?.resource ?? (record && (databaseOf(record) ?? record.participant))
   // A service with several URLs is listed as `NAME at URL`, with the URL that did not answer.
   const isUnreadable = unseen.some(({ resource }) => resource === location || resource.startsWith(`${location} at `))
   const state = stateOf({ record, held, byHand, found: finding?.found, proof, isUnseen: isUnreadable })
@@ -145,6 +149,7 @@ interface KnownBranch {
 }
 
 function stateOf({ record, held, byHand, found, proof, isUnseen: isUnreadable }: KnownBranch): string {
+  if (held?.isStray) return 'left out of the commit: can only be rolled back'
   if (held?.isListed) return held.isPromised === false ? 'no vote: can only be rolled back' : 'prepared'
   if (record?.vote === 'readOnly') return 'read only: nothing to end'
   if (byHand !== undefined && byHand !== 'none') return `${FOUND[byHand]} (by hand)`

@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { BRANCHES_MAX, PARTICIPANT_NAME_PATTERN, parseTxid, TXID_PATTERN } from '../../../base/index.ts'
+import { BRANCH_NUMBERS, BRANCHES_MAX, PARTICIPANT_NAME_PATTERN, parseTxid, TXID_PATTERN } from '../../../base/index.ts'
 
 /** The coordinators may forget a transaction a minute after it began, so none may take longer. */
 const TIMEOUT_MS_MAX = 60_000
@@ -18,7 +18,7 @@ export const branchNumberSchema = z.coerce
   .number()
   .int()
   .min(0)
-  .max(BRANCHES_MAX - 1)
+  .max(BRANCH_NUMBERS - 1)
 
 export const txidSchema = z
   .string()

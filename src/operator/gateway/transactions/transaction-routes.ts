@@ -11,9 +11,14 @@ import {
 import type { TxidSource } from '../../../client/index.ts'
 import type { ServerConfig } from '../../../coordinator/config/index.ts'
 import { configuredWitnessTable } from '../../../coordinator/config/index.ts'
-import { databaseParticipantName } from '../../../coordinator/participants/index.ts'
 import type { BranchRecord } from '../../../protocol/index.ts'
-import { type CoordinatorClient, formatBranchTicket, type Reply, refusal } from '../../../protocol/index.ts'
+import {
+  type CoordinatorClient,
+  databaseParticipantName,
+  formatBranchTicket,
+  type Reply,
+  refusal,
+} from '../../../protocol/index.ts'
 import { type GatewayResponse, InvalidRequestError, json, problemResponse, read } from '../http/response.ts'
 import type { GatewayRequest, GatewayRoute } from '../http/route.ts'
 import { CALLER_OPEN_MAX, type OpenTransactions } from './open-transactions.ts'

@@ -140,13 +140,13 @@ function decisionOf(
 export type Forcing = Readonly<Record<Decision, ForceStanding>>
 
 function overridesFor(
-  { txid, branch, resource, endedBy, isListed, guarded, isPromised }: InDoubtBranch,
+  { txid, branch, resource, endedBy, isListed, guarded, isPromised, isStray }: InDoubtBranch,
   forcing: Forcing,
 ): readonly BranchOverride[] {
   if ((endedBy === 'participant' && !guarded) || !isListed) return []
   const orders = (['commit', 'abort'] as const).flatMap((action): BranchOverride[] => {
-    const standing = forcing[action]
-    if (standing === 'tooEarly' || (action === 'commit' && isPromised === false)) return []
+    const standing = isStray ? 'asDecided' : forcing[action]
+    if (standing === 'tooEarly' || (action === 'commit' && (isPromised === false || isStray))) return []
     const { mean, flag, consequence } = STANDINGS[standing]
     const command = `concordat settle ${txid} --branch ${branch} --${action}${flag}`
     return [{ action, mean, words: confirmationPhrase(action, resource, standing), consequence, command }]

@@ -1,4 +1,4 @@
-import { listSome } from '../../../../base/index.ts'
+import { isExecution, listSome } from '../../../../base/index.ts'
 import type { InDoubtAnswer, InDoubtBranch, InDoubtResource } from '../../../../coordinator/admin-api/index.ts'
 import { type Finding, SHOW_BRANCHES, wholeSeconds } from './finding.ts'
 import { formatList, pluralize } from './format.ts'
@@ -17,7 +17,10 @@ export function branchFindings(
   { branches, resources }: Pick<InDoubtAnswer, 'branches' | 'resources'>,
   atMs: number,
 ): readonly Finding[] {
-  const old = branches.filter(({ ageMs }) => ageMs >= OLD_MS)
+  // A joined call's branch is prepared while its caller runs. That matters only if it blocks others.
+  const isRunning = (each: InDoubtBranch): boolean =>
+    isExecution(each.branch) && each.decision.kind === 'preparing' && each.sessionCount === 0
+  const old = branches.filter((each) => each.ageMs >= OLD_MS && !isRunning(each))
   const each = [...new Set(old.map(({ resource }) => resource))].map((name) => ({
     name,
     obstacle: obstacleOf(resources.find((place) => place.name === name)),
