@@ -145,6 +145,7 @@ export {
   mayCancel,
   type PooledSession,
   releaseAfter,
+  type SparePool,
   takeRelease,
   withSession,
   withSessionTimeout,
@@ -196,7 +197,7 @@ export { isSequelize, overSequelize } from './sequelize/sequelize.ts'
 export type { SharedPool } from './session-allocator.ts'
 export { sessionAllocator, sharedPool } from './session-allocator.ts'
 export { beginInSession } from './session-request.ts'
-export { poolLike, type SparePool } from './spare-sessions.ts'
+export { poolLike } from './spare-sessions.ts'
 export { SqlResource } from './sql-resource.ts'
 export { assertPool, pgClientIn, unsupportedPool } from './supported-pools.ts'
 export { describeWrite, follow, type NameUse, type Reach, Survey, usesIn } from './survey.ts'

@@ -5,7 +5,6 @@ import type { StatementQueue } from './branch/statement-queue.ts'
 import { ResourceMisconfiguredError } from './errors.ts'
 import type { SetupProblem } from './resource.ts'
 import type { SharedPool } from './session-allocator.ts'
-import type { SparePool } from './spare-sessions.ts'
 
 /** A resolver's call normally takes milliseconds. After this timeout its session counts as lost. */
 export const CALL_MS_MAX = 15_000
@@ -110,6 +109,12 @@ export interface ErrorClassifier {
   provesNoCommit(error: unknown): boolean
   /** Converts a failure to connect, or of a statement outside a branch, into a Concordat error. */
   explainAccess(resource: string, thrown: unknown): Error
+}
+
+/** An empty pool with the settings of the application's. */
+export interface SparePool<Session> {
+  acquire(): Promise<Session>
+  close(): Promise<unknown>
 }
 
 /** How an application or a resolver reaches one database. */

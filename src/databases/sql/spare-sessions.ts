@@ -6,12 +6,6 @@ import { type Access, CALL_MS_MAX, type PooledSession } from './pooled-session.t
 /** How long a request waits for the pool alone. */
 const PATIENCE_MS = 50
 
-/** An empty pool with the settings of the application's. */
-export interface SparePool<Session> {
-  acquire(): Promise<Session>
-  close(): Promise<unknown>
-}
-
 /**
  * Serves a request with a new connection if the pool is slow to answer, one request at a time. A session that was kept checked out would
  * not do: once it is lost, the request for the next one queues behind the waiters that fill the pool.
@@ -64,7 +58,7 @@ export class SpareSessions<Session extends PooledSession> {
   }
 }
 
-/** A pool of `pg` or mysql2 for `SparePool`. @param event the one with which the application sets up each new connection */
+/** A pool of `pg` or mysql2 for a `SparePool`. @param event the one with which the application sets up each new connection */
 export function poolLike<Pool extends object>(model: Pool, settings: object, event: string): Pool {
   const { unpooled } = model as { readonly unpooled?: () => Pool }
   const pool = (unpooled?.() ?? Reflect.construct(model.constructor, [settings])) as Pool & EventEmitter
