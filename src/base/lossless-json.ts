@@ -5,7 +5,7 @@ import { types } from 'node:util'
  * that returns, and an instance of a class is its public fields.
  *
  * @param root what the error calls the value
- * @throws TypeError that names the property
+ * @throws Error that names the property
  */
 export function toLosslessJson(value: unknown, root: string): string | undefined {
   const places = new Map<unknown, { readonly path: string; readonly isInInstance: boolean }>()
@@ -16,9 +16,7 @@ export function toLosslessJson(value: unknown, root: string): string | undefined
     const path = outer === undefined ? root : outer.path + (Array.isArray(this) ? `[${key}]` : `.${key}`)
     const isInInstance = outer?.isInInstance === true
     if (each === null ? types.isDate(this[key]) : isLost(each, isInInstance))
-      throw new TypeError(
-        `${path} is ${each === null ? 'an invalid Date' : describeValue(each)}, which JSON would lose`,
-      )
+      throw new Error(`${path} is ${each === null ? 'an invalid Date' : describeValue(each)}, which JSON would lose`)
     if (each !== null) places.set(each, { path, isInInstance: isInInstance || !isPlain(each) })
     return each
   })

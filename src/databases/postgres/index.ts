@@ -1,6 +1,7 @@
 /** `concordat/postgres`: PostgreSQL databases as participants. */
 
 export { MarkerKeeper } from './branch/marker-keeper.ts'
+export { DURABLE } from './decisions.ts'
 export type { DriverSession } from './driver.ts'
 export { POSTGRES_ERRORS, sqlStateOf } from './errors.ts'
 export { openPostgresUrl, postgresFromUrl } from './from-url.ts'

@@ -6,6 +6,7 @@ import { quiet, useApplication } from '../../../lab/support/saga/application.ts'
 import { overPg } from '../../../lab/support/saga/ledgers.ts'
 import { type Gid, sleep, systemClock } from '../../base/index.ts'
 import { BranchEscapedError, outside } from '../../databases/sql/index.ts'
+import { sendIn } from '../sql-tables/table-sessions.ts'
 import { type CrashedSaga, everyCrash, Refused, type Saga, Sagas, sagas } from './index.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'mistakes'))
@@ -250,4 +251,20 @@ test('a saga that was stuck at a step with a colon in its name ends with its own
   isBroken = false
   await named.retry('1')
   await expect(named.run('1', {})).rejects.toMatchObject({ cause: { message: 'declined' } })
+})
+
+test('the end of a saga is flushed before its caller learns of it, even with synchronous_commit = off', async () => {
+  const trips = application.start()
+  const saga = trips.define('flushed', (each) => each.id === 'done' || Promise.reject(new Refused('no')))
+  await trips.start()
+  const send = sendIn('postgres', (application.ledger.resource as unknown as { readonly pool: unknown }).pool)
+  await send(`CREATE FUNCTION observe() RETURNS trigger LANGUAGE plpgsql AS $body$ BEGIN
+    IF TG_WHEN = 'BEFORE' THEN PERFORM set_config('synchronous_commit', 'off', true);
+    ELSE INSERT INTO words VALUES (concat('flush ', NEW.state, ' ', current_setting('synchronous_commit'))); END IF;
+    RETURN NEW; END $body$`)
+  const observe = "FOR EACH ROW WHEN (NEW.name = 'flushed' AND NEW.state = NEW.id) EXECUTE FUNCTION observe()"
+  await send(`CREATE TRIGGER turn_off BEFORE UPDATE ON concordat_saga ${observe}`)
+  await send(`CREATE CONSTRAINT TRIGGER at_commit AFTER UPDATE ON concordat_saga INITIALLY DEFERRED ${observe}`)
+  await Promise.allSettled(['compensated', 'done'].map((id) => saga.run(id, {})))
+  expect(await application.found('flush ')).toEqual(['flush compensated on', 'flush done on'])
 })

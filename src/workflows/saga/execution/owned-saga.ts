@@ -109,11 +109,11 @@ export class OwnedSaga {
    *
    * @throws NotWritten when the saga was cancelled
    */
-  async addReceipt(row: StepRow, change?: Partial<StepNote>): Promise<void> {
+  async addReceipt(row: StepRow, change: Partial<StepNote>): Promise<void> {
     const isThere = (): boolean => this.receipts.find(row.step) !== undefined
     const isCancelled = (): boolean => row.state === 'begun' && this.#reason !== undefined
     const write = (send: Send): Promise<void> => this.#parts.journal.addStep(send, this.owned, row)
-    const note = change && stepNote({ ...this.noteOf(row.step), ...change })
+    const note = stepNote({ ...this.noteOf(row.step), ...change })
     const isWritten = await this.#write(write, { note, isOver: () => isThere() || isCancelled() })
     if (isThere()) return
     if (!isWritten) throw new NotWritten()

@@ -262,12 +262,12 @@ export class StepRunner {
    * such a release began the saga with an id that needs encoding, or while one of its runners is alive and could retry
    * the call.
    */
-  #keyNote(step: string): Partial<StepNote> | undefined {
+  #keyNote(step: string): Partial<StepNote> {
     const { name, id, events } = this.#saga
     const plain = plainKey(name, id, step)
     const key = uniqueKey(name, id, step, events.get(KEYS_NOTE)?.data)
     const isOlder = !isHeaderValue(plainKey(name, id, '')) && !events.has(KEYS_NOTE)
-    return key === plain || isOlder || this.#parts.hasOlderRunners() ? undefined : { key }
+    return key === plain || isOlder || this.#parts.hasOlderRunners() ? {} : { key }
   }
 
   async #callOnce<T>(

@@ -1,3 +1,4 @@
+import { DURABLE } from '../../../databases/postgres/index.ts'
 import type { SqlKind } from '../../../databases/sql/index.ts'
 import { frequent } from '../../../databases/sql/index.ts'
 import { DIVERGED, sagaColumns } from './saga-rows.ts'
@@ -16,6 +17,8 @@ export function frequentStatements(kind: SqlKind, { saga, step, now, lock, inser
       `${step} (name, id, step, place, state, has_undo, result)`,
       `SELECT name, id, ?, ?, ?, ?, ? FROM ${saga} WHERE ${condition} ${lock}`,
     )
+  // These end a saga, and commit by themselves.
+  const durably = kind === 'postgres' ? ` RETURNING ${DURABLE}` : ''
   const returns = `UPDATE ${saga} SET state = ?, result = ?, changed_ms = ${now} WHERE ${owned} AND problem IS NULL`
   const countEnded = `SELECT count(*) FROM ${step} WHERE name = ? AND id = ? AND state <> 'begun'`
   return {
@@ -35,7 +38,9 @@ export function frequentStatements(kind: SqlKind, { saga, step, now, lock, inser
     countEnded: frequent(countEnded),
     // Counts and updates in one statement. Not for InnoDB, which would lock the counted rows and wait for those of the
     // adjacent saga.
-    returnCounting: kind === 'postgres' ? frequent(`${returns} AND (${countEnded}) >= ?`) : undefined,
-    change: frequent(`UPDATE ${saga} SET state = ?, result = ?, problem = ?, changed_ms = ${now} WHERE ${owned}`),
+    returnCounting: kind === 'postgres' ? frequent(`${returns} AND (${countEnded}) >= ?${durably}`) : undefined,
+    change: frequent(
+      `UPDATE ${saga} SET state = ?, result = ?, problem = ?, changed_ms = ${now} WHERE ${owned}${durably}`,
+    ),
   }
 }
