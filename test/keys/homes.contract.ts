@@ -174,8 +174,13 @@ export function testHomes(servers: Servers): void {
     const shop = await servers.shop('pg')
     const { concordat, flights } = await shop.replica('alone')
     class Trips {}
+    let user: number | undefined = 7
     const method = { value: (id: number, _key?: string): Promise<number> => flights.book(id).then(() => id) }
-    GlobalTransaction({ key: (_id, key) => key, fingerprint: String })(Trips.prototype, 'book', method)
+    GlobalTransaction({ key: (_id, key) => key, scope: () => user!, fingerprint: String })(
+      Trips.prototype,
+      'book',
+      method,
+    )
     const [{ key: injected }] = Reflect.getMetadata('self:properties_metadata', Trips)
     const book = method.value.bind({ [injected]: concordat })
 
@@ -183,7 +188,11 @@ export function testHomes(servers: Servers): void {
     expect(await failure(book(3, 'a'))).toMatchObject({ code: 'KEY_REUSED' })
     expect(await failure(concordat.transaction(() => book(4, 'c')))).toMatchObject({ code: 'TXN_NESTED' })
     await concordat.transaction(() => book(5))
-    expect(await idsIn(shop.flights)).toEqual([1, 2, 5])
+    user = 8
+    expect(await book(6, 'a')).toBe(6)
+    user = undefined
+    expect(await failure(book(7, 'a'))).toMatchObject({ code: 'INVALID_OPTIONS', key: 'scope' })
+    expect(await idsIn(shop.flights)).toEqual([1, 2, 5, 6])
   })
 
   test('P11: a repeat takes effect once if the previous release had the first call, or has the repeat', {

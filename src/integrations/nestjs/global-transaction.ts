@@ -17,7 +17,7 @@ export interface GlobalTransactionOptions extends Omit<TransactionOptions, 'key'
    * Returns who calls, such as the user's id. The names of the class and the method are added to it. A key needs it, unless the key
    * itself names the caller and the method has a `fingerprint`.
    */
-  readonly scope?: OfCall<string>
+  readonly scope?: OfCall<string | number>
   /** Returns a call's fingerprint from the method's arguments. */
   readonly fingerprint?: OfCall<TransactionOptions['fingerprint']>
   /** How the method relates to its caller's transaction. Default `required`: it joins that one, or else begins its own. */
@@ -31,7 +31,10 @@ const ofCall = option.optional(
   ),
 )
 
-const checkCaller = option.text('a function that returns a string, such as the id of the user')
+const checkCaller = option.rule<string | number>(
+  'a function that returns a string or a number, such as the id of the user',
+  (value) => Number.isFinite(value) || (typeof value === 'string' && value !== ''),
+)
 
 const BEGINNING: readonly Propagation[] = ['required', 'requiresNew', 'nested']
 
