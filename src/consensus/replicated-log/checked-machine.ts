@@ -1,4 +1,4 @@
-import { types } from 'node:util'
+import { isDeepStrictEqual, types } from 'node:util'
 import { type Clock, type Logger, toError, withinTime } from '../../base/index.ts'
 import { StateMachineError } from './errors.ts'
 import { decodeState, encodeState, stateDigest } from './state/index.ts'
@@ -78,10 +78,14 @@ export class CheckedMachine {
     this.#checkRestored(bytes)
   }
 
-  /** Only warns, because `restore` may convert the state of an earlier version of the application. */
+  /** A new version of the application may add fields to the state. Other changes look like a faulty `restore`. */
   #checkRestored(bytes: Buffer): void {
-    if (this.snapshot().equals(bytes) || this.digest() === stateDigest(decodeState(bytes))) return
-    this.#logger.warn({}, NOT_RESTORED)
+    if (this.snapshot().equals(bytes)) return
+    const given = decodeState(bytes)
+    if (this.digest() === stateDigest(given)) return
+    if (this.original.convertsState !== true && !contains(decodeState(this.snapshot()), given))
+      throw new StateMachineError(LOST)
+    this.#logger.warn({}, CONVERTED)
   }
 
   #withState<T>(use: (state: unknown) => T): T {
@@ -94,6 +98,18 @@ export class CheckedMachine {
       throw new StateMachineError(`the state machine has no usable snapshot: ${toError(cause).message}`, { cause })
     }
   }
+}
+
+/** Whether `state` equals `part`, except that its objects may have more fields. */
+function contains(state: unknown, part: unknown, seen = new Set<object>()): boolean {
+  if (typeof part !== 'object' || part === null || part instanceof Date) return isDeepStrictEqual(state, part)
+  if (typeof state !== 'object' || state === null) return false
+  if (seen.has(part)) return true
+  seen.add(part)
+  if (!(Symbol.iterator in part))
+    return Object.entries(part).every(([key, value]) => contains(Reflect.get(state, key), value, seen))
+  const [items, wanted] = [Array.from(state as Iterable<unknown>), Array.from(part as Iterable<unknown>)]
+  return items.length === wanted.length && wanted.every((value, index) => contains(items[index], value, seen))
 }
 
 function isThenable(value: unknown): value is PromiseLike<unknown> {
@@ -118,5 +134,8 @@ const SYNCHRONOUS =
 const STOPS =
   'This node stops, because the others may have continued. Correct apply and restart the node: it applies the entry again. To refuse a command, return the refusal instead of throwing it'
 
-const NOT_RESTORED =
-  'after restore(state), snapshot() returns a different state, so this node may diverge from the others. Unless restore has converted the state of an earlier version, correct it: it must replace the whole state before it returns or its promise resolves'
+const LOST =
+  'restore has lost or changed a part of the state: snapshot() returns something else. It must replace the whole state before it returns or its promise resolves. If it converts the state of an earlier version, give the machine convertsState: true'
+
+const CONVERTED =
+  'after restore(state), snapshot() returns a different state. Unless restore has converted the state of an earlier version, correct it: it must replace the whole state'

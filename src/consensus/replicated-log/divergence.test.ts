@@ -76,7 +76,8 @@ test('a used machine is refused if it cannot be reset, and in a new directory', 
   const log = await open(1, machine)
   await log.propose(1)
   await log.close()
-  await expect(open(1, machine)).rejects.toThrow('restore does not undo them')
+  await expect(open(1, machine)).rejects.toThrow('restore has lost or changed')
+  await expect(open(1, Object.assign(machine, { convertsState: true }))).rejects.toThrow('restore does not undo them')
   await expect(open(1, machine, 'new')).rejects.toThrow('has applied the commands of another directory')
   writeFileSync(join(folder, '1', 'initial-state'), '\0'.repeat(40))
   await expect(open(1, counter())).rejects.toThrow('initial-state is damaged')
@@ -110,16 +111,39 @@ test('commands wait for an asynchronous restore, at the start and after a snapsh
   expect(lines.filter((line) => line.includes('restore'))).toEqual([])
 })
 
-test('a restore that rejects fails the start, and one that leaves the state unchanged gets a warning', async () => {
-  const { open, hasSnapshot, lines } = await logOf(1, { snapshotEntries: 3 })
+test('a restore that rejects fails the start, and so does one that leaves the state unchanged', async () => {
+  const { open, hasSnapshot } = await logOf(1, { snapshotEntries: 3 })
   const log = await open(1, counter())
   for (let n = 0; n < 5; n++) await log.propose(1)
   await expect.poll(() => hasSnapshot(1)).toBe(true)
   await log.close()
   const failing = { ...counter(), restore: () => Promise.reject(new Error('no key')) }
   await expect(open(1, failing)).rejects.toThrow('restore failed: no key')
-  await open(1, { ...counter(), restore() {} })
-  expect(lines).toContainEqual(expect.stringContaining('snapshot() returns a different state'))
+  await expect(open(1, { ...counter(), restore() {} })).rejects.toThrow('restore has lost or changed a part')
+})
+
+test('restore may add fields to a state, and make other changes only if the machine says that it converts', async () => {
+  const { open, hasSnapshot } = await logOf(1, { snapshotEntries: 3 })
+  type State = { accounts: Map<string, object>; count: number }
+  const bank = (convert: (saved: State) => State = (saved) => saved) => {
+    const machine = machineOf<State, 'add'>(
+      { accounts: new Map(), count: 0 },
+      { add: (state) => state.accounts.set(`${++state.count}`, { balance: 5 }).size },
+    )
+    return { ...machine, restore: (saved: State) => machine.restore(convert(saved)) }
+  }
+  const log = await open(1, bank())
+  for (let n = 0; n < 5; n++) await log.propose('add')
+  await expect.poll(() => hasSnapshot(1)).toBe(true)
+  await log.close()
+  const withAccounts = (account: object) => (saved: State) => ({
+    ...saved,
+    accounts: new Map(saved.accounts.keys().map((name) => [name, account])),
+  })
+  for (const lossy of [(saved: State) => ({ ...saved, count: 0 }), withAccounts({ cents: 500 })])
+    await expect(open(1, bank(lossy))).rejects.toThrow('convertsState')
+  await (await open(1, bank(withAccounts({ balance: 5, limit: 0 })))).close()
+  await open(1, { ...bank(withAccounts({ cents: 500 })), convertsState: true })
 })
 
 test('an asynchronous apply or snapshot is refused at the start', async () => {

@@ -43,7 +43,10 @@ test('a snapshot is made of small pieces, and replaces the state when all are th
   const { host } = hostOf({ snapshot: () => state })
   const frozen = host.freeze()
   let restored: unknown
-  const { host: other, replacedTimes } = hostOf({ restore: (value) => (restored = value) })
+  const { host: other, replacedTimes } = hostOf({
+    snapshot: () => restored ?? 0,
+    restore: (value) => (restored = value),
+  })
   const restoring = other.restore()
   let pieces = 0
   for (let piece = frozen.next(); piece !== undefined; piece = frozen.next()) {

@@ -38,4 +38,6 @@ export interface StateMachine<Command, Result, State> {
    * node waits for it, for up to a minute.
    */
   restore(state: State): void
+  /** Set it if `restore` does more to the state of an earlier version than add fields. Otherwise the node stops. */
+  readonly convertsState?: boolean
 }
