@@ -1,4 +1,11 @@
-import { BRANCHES_MAX, type BranchId, ConcordatError, InvalidOptionsError, toError } from '../base/index.ts'
+import {
+  BRANCHES_MAX,
+  type ClusterId,
+  ConcordatError,
+  InvalidOptionsError,
+  isExecution,
+  toError,
+} from '../base/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import {
   type AnyResource,
@@ -10,7 +17,7 @@ import {
   refuse,
   type Savepoint,
 } from '../databases/sql/index.ts'
-import type { DeadlockVictim, ReportedBranch, ReportedEscape } from '../protocol/index.ts'
+import type { Callers, DeadlockVictim, ReportedBranch, ReportedEscape } from '../protocol/index.ts'
 import { type Branch, databasesIn, hasSession, joinedBranch } from './branches/branch.ts'
 import { DatabaseBranch } from './branches/database-branch.ts'
 import { type EnlistedBranch, isBranchOf, openBranch, type Participant } from './branches/open-branch.ts'
@@ -21,7 +28,13 @@ import { BranchNumbers } from './calls/branch-numbers.ts'
 import { type CallOptions, OutgoingCalls, type SendCall } from './calls/outgoing-calls.ts'
 import type { AnswerHeaders } from './calls/portable-report.ts'
 import type { Service } from './calls/service.ts'
-import { TooManyBranchesError, TransactionEndedError, UnsupportedTransactionError } from './errors.ts'
+import {
+  storeNeedsCoordinators,
+  TooManyBranchesError,
+  TransactionEndedError,
+  UnsupportedTransactionError,
+  unlistedService,
+} from './errors.ts'
 import { Hooks } from './hooks.ts'
 import type { Unawaited } from './not-awaited.ts'
 import { notSerializable } from './serializable/serializable-call.ts'
@@ -57,8 +70,10 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   explaining: Promise<void> | undefined
   scopes: Scopes | undefined
   readonly #committed: (() => void)[] = []
-  readonly #numbers = new BranchNumbers(this.parts.numbers)
+  readonly #numbers = new BranchNumbers(this.parts.joined?.ticket.numbers)
   #calls: OutgoingCalls | undefined
+  /** Of the branches that calls prepare, if a database decides. */
+  #callerCluster: ClusterId | undefined
   #writes: WriteWatch | undefined
   #hooks: Hooks | 'taken' | undefined
   #failedHooks: Hooks | undefined
@@ -134,10 +149,6 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     return this.#failedHooks
   }
 
-  takeBranchNumber(): BranchId | undefined {
-    return this.#numbers.take()
-  }
-
   /** Returns the hooks once, if there are any, and refuses further ones. */
   takeHooks(): Hooks | undefined {
     const hooks = this.#hooks
@@ -162,19 +173,61 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     return this.#writes
   }
 
-  /** Adds the branches that a called service reported. */
-  accept(branches: readonly ReportedBranch[]): void {
-    this.branches.push(...branches.map(joinedBranch))
+  get secret(): string | undefined {
+    return this.parts.secret
   }
 
-  /** Opens one more branch in the deciding database, after the callback has ended. @throws the abort cause */
+  /**
+   * What its tickets say about their callers. With a deciding database it also begins the deciding branch, whose lock shows recovery that
+   * the transaction runs. The holder of a service's lock then never waits for that pool.
+   */
+  async callers(): Promise<Callers> {
+    const { joined, services } = this.parts
+    if (joined !== undefined) return joined.ticket
+    if (services?.all.length === 0) throw new UnsupportedTransactionError(`no service is listed; ${unlistedService()}`)
+    const cluster = await this.ticketCluster()
+    if (services === undefined) return { cluster, recovery: undefined }
+    const decider = this.chooseDecider()
+    const begun = this.branchIn(decider.database).then((session) => session.beginNow?.())
+    const [recovery] = await Promise.all([services.recoveryIn(decider), begun])
+    this.#callerCluster ??= recovery.cluster
+    return { cluster, recovery: { ...recovery, cluster: this.#callerCluster } }
+  }
+
+  /** See `CallTicket.written`. */
+  get written(): readonly string[] {
+    const { name, ticket } = this.parts.joined ?? {}
+    const own = name !== undefined && databasesIn(this.branches).some((each) => each.mayHaveWritten) ? [name] : []
+    const called = this.branches.flatMap((each) => ('reported' in each ? each.reported : []))
+    const writers = called.filter(({ branch, kind }) => isExecution(branch) && kind !== 'locks')
+    return [...new Set([...(ticket?.written ?? []), ...own, ...writers.map(({ participant }) => participant)])]
+  }
+
+  /** Adds the branches that a called service reported. @returns false if this process could not end one of them */
+  accept(branches: readonly ReportedBranch[]): boolean {
+    const accepted = branches.map((reported) => {
+      const { branch, kind, participant } = reported
+      const cluster = isExecution(branch) ? this.#callerCluster : this.decider?.cluster
+      if (cluster === undefined || kind === 'kv') return joinedBranch(reported, undefined)
+      return joinedBranch(reported, this.remoteBranch(participant, cluster, branch, kind === 'service' ? 'rows' : kind))
+    })
+    if (this.hasDeciders && accepted.some(({ remote }) => remote === undefined)) return false
+    this.branches.push(...accepted)
+    return true
+  }
+
+  /** Opens one more branch after the callback has ended: for the commit row, or for the hooks of a joined call. @throws the abort cause */
   async openAfterEnd(resource: AnyResource<unknown>): Promise<DatabaseBranch> {
-    const branch = this.#numbers.take()
-    if (branch === undefined) throw tooMany()
-    const identity = { cluster: await this.cluster(), txid: this.txid, branch }
+    const slot = this.#numbers.take()
+    if (slot === undefined) throw tooMany()
+    const branch = this.numberIn(slot)
+    const cluster = await (this.isJoined ? this.databaseCluster(resource) : this.cluster())
+    const identity = { cluster, txid: this.txid, branch }
     // With a session of this pool the transaction may use the reserved one anyway.
     const mayUseReserved = !this.branches.some((each) => isBranchOf(each, resource))
-    const options = { signal: this.signal, mayStayUnprepared: true, mayUseReserved }
+    const options = this.isJoined
+      ? { signal: this.signal, ...this.beginOptions(resource) }
+      : { signal: this.signal, mayStayUnprepared: true, mayUseReserved }
     if (this.abortCause !== undefined) throw this.abortCause
     const opened = new DatabaseBranch(
       branch,
@@ -293,7 +346,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
       this.#writes?.noteUse(known)
       return known
     }
-    const refusal = this.isJoined ? refusalOfTenant(participant) : this.serializable?.refusalOf(participant)
+    const refusal = this.isJoined ? this.#refusalInCall(participant) : this.serializable?.refusalOf(participant)
     if (refusal !== undefined) return refuse(refusal, this)
     const number = this.#numbers.take()
     if (number === undefined) return refuse(tooMany(), this)
@@ -304,6 +357,14 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     this.scopes?.follow(branch)
     this.#writes?.noteUse(branch)
     return branch
+  }
+
+  #refusalInCall(participant: Participant<unknown>): Error | undefined {
+    if (participant.kind === 'kv' && this.isJoinedWithoutFleet) return storeNeedsCoordinators()
+    if (tenantOf(participant as AnyResource<unknown>) === undefined) return undefined
+    return new UnsupportedTransactionError(
+      `${JSON.stringify(participant.name)} is a tenant, and a joined call can't use tenants`,
+    )
   }
 
   /** Wraps a driver's error, so the caller can tell it from an error of the application. Errors of Concordat stay as they are. */
@@ -329,13 +390,6 @@ function addClauses(error: Error, after: string, clauses: readonly (string | und
   const longer = [after, ...clauses.filter((clause) => clause !== undefined)].join(', and ')
   error.stack = error.stack?.replace(after, () => longer) ?? ''
   error.message = error.message.replace(after, () => longer)
-}
-
-function refusalOfTenant(participant: Participant<unknown>): Error | undefined {
-  if (tenantOf(participant as AnyResource<unknown>) === undefined) return undefined
-  return new UnsupportedTransactionError(
-    `${JSON.stringify(participant.name)} is a tenant, and a joined call can't use tenants`,
-  )
 }
 
 function tooMany(): TooManyBranchesError {

@@ -162,9 +162,9 @@ export class Concordat {
       outcomes,
       deadlockDetection,
       deciders: deciding?.deciders,
-      statementRuns: deciding?.settings.needsClaims
-        ? (name, ms) => deciding.recovery.statementRuns(name, ms)
-        : undefined,
+      services: deciding?.services,
+      secret: settings.secret?.[0],
+      recovery: deciding?.settings.needsClaims ? deciding.recovery : undefined,
       waits: deciding && new WaitMonitor({ settings: deciding.settings, deadlockDetection, ...common }),
       clusterId: (waitMs, signal) => this.#clusterId ?? detached(() => this.#askClusterId(waitMs, signal)),
     })

@@ -43,6 +43,7 @@ export class TransactionAbortedError extends ConcordatError {
   readonly reason: TransactionAbortReason
   readonly participant: string | undefined
   override readonly retryable: boolean
+  readonly #what: string
 
   constructor(what: string, details: TransactionAbortedDetails) {
     const next = details.retryable ? 'it is safe to run it again' : 'running it again unchanged would not help'
@@ -52,6 +53,12 @@ export class TransactionAbortedError extends ConcordatError {
     this.reason = details.reason
     this.participant = details.participant
     this.retryable = details.retryable
+    this.#what = what
+  }
+
+  /** @internal The part of the message that names the cause. */
+  get what(): string {
+    return this.#what
   }
 }
 
@@ -199,11 +206,15 @@ export class ConcordatClosedError extends ConcordatError {
   }
 }
 
-/** @param participant for example `a service` */
-export function needsCoordinators(participant: string): UnsupportedTransactionError {
+export function storeNeedsCoordinators(): UnsupportedTransactionError {
   return new UnsupportedTransactionError(
-    `${participant} can't take part in a transaction that a database decides, because it needs coordinators to ask. Use a saga, or replace the option decideIn by coordinators`,
+    "a key-value store can't take part in a transaction that a database decides, because it needs coordinators to ask. Use a saga, or replace the option decideIn by coordinators",
   )
+}
+
+/** @param name undefined if the application lists no service at all */
+export function unlistedService(name = 'stock'): string {
+  return `add service('${name}', { url }) to the resources of the Concordat that begins the transaction, so that it can end the service's branches`
 }
 
 function causeOf(cause: unknown): ErrorOptions | undefined {

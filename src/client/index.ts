@@ -2,13 +2,13 @@
 
 export type { RecoveryProblem, ResolveReport, UnresolvedBranch } from '../protocol/index.ts'
 export { afterCommit, afterRollback, currentTransaction, pendingCommit, refuseAfterFailure } from './ambient.ts'
+export { Background } from './background.ts'
 export { ServiceBranch } from './branches/service-branch.ts'
 export type { WriteWatch } from './branches/write-watch.ts'
-export { type JoinedHome, JoinedTransaction } from './calls/joined-transaction.ts'
-export { type JoinedResource, JoinedWork } from './calls/joined-work.ts'
+export { type JoinedService, JoinedTransaction } from './calls/joined-transaction.ts'
 export type { CallOptions, SendCall, ServiceCall } from './calls/outgoing-calls.ts'
 export { type AnswerHeaders, type Carried, carriedString, packReport } from './calls/portable-report.ts'
-export { type Service, service } from './calls/service.ts'
+export { checkSecrets, type Service, type ServiceOptions, service } from './calls/service.ts'
 export {
   beforePrepare,
   commitLast,
@@ -20,7 +20,13 @@ export { Concordat } from './concordat.ts'
 export type { ParticipantOrder } from './connection/coordinator-connections.ts'
 export { RemoteCoordinators } from './connection/remote-coordinators.ts'
 export { RunningReporter } from './connection/running-reporter.ts'
-export { DECIDING_CLUSTER, isDecidingCluster, namedClusterOf } from './deciding-database/clusters.ts'
+export {
+  callerClusterOf,
+  DECIDING_CLUSTER,
+  isCallerCluster,
+  isDecidingCluster,
+  namedClusterOf,
+} from './deciding-database/clusters.ts'
 export { Decisions, holderOfClaim, type Verdict } from './deciding-database/decisions.ts'
 export { DEFAULT_DECISION_TABLE, type DecidingDatabaseOptions } from './deciding-database/options.ts'
 export { RECOVERY_CHANNEL, type RecoveryStatus } from './deciding-database/recovery.ts'
@@ -50,6 +56,7 @@ export {
   TransactionEndedError,
   UNREPORTED_WORK,
   UnsupportedTransactionError,
+  unlistedService,
 } from './errors.ts'
 export type { KeyOptions } from './keys/options.ts'
 export { awaitEager, checkEager } from './lazy-work.ts'

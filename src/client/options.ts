@@ -1,6 +1,7 @@
 import { type Address, InvalidOptionsError, type Logger, option, parseAddress, silentLogger } from '../base/index.ts'
 import { GLOBALLY_SERIALIZABLE, ISOLATION_LEVELS } from '../databases/sql/index.ts'
 import type { TlsOptions } from '../protocol/wire/index.ts'
+import { checkSecrets } from './calls/service.ts'
 import type { CoordinatorConnectionsOptions } from './connection/coordinator-connections.ts'
 import { DEFAULTS } from './defaults.ts'
 import { type CallKey, checkKeyOptions, type KeyOptions } from './keys/options.ts'
@@ -38,6 +39,8 @@ export interface CommonOptions {
   readonly tracer?: Tracer
   /** Where and for how long idempotency keys are kept. With a deciding database, keys work without it. */
   readonly keys?: KeyOptions
+  /** Signs the calls to services that join, which have the same `secret`. At least 16 characters. Of a list, the first one signs. */
+  readonly secret?: string | readonly string[] | undefined
 }
 
 /** Options of a `Concordat` that uses a fleet of coordinators. */
@@ -109,6 +112,7 @@ export const COMMON_OPTIONS = {
     option.methods<Tracer>('an OpenTelemetry tracer, for example trace.getTracer("shop")', ['startActiveSpan']),
   ),
   keys: option.optional(checkKeyOptions),
+  secret: option.optional(checkSecrets),
 } satisfies option.ChecksOf<CommonOptions>
 
 export const checkClusterId = option.optional(

@@ -1,10 +1,18 @@
 import { setMaxListeners } from 'node:events'
-import { assert, type BranchId, type Clock, type ClusterId, type Timer, type Txid } from '../base/index.ts'
-import { type AnyResource, GLOBALLY_SERIALIZABLE, type IsolationLevel } from '../databases/sql/index.ts'
+import { assert, type BranchId, type Clock, type ClusterId, executionIn, type Timer, type Txid } from '../base/index.ts'
+import {
+  type AnyResource,
+  type BeginOptions,
+  GLOBALLY_SERIALIZABLE,
+  type IsolationLevel,
+} from '../databases/sql/index.ts'
+import type { CallTicket, CommitStage } from '../protocol/index.ts'
 import { lostClaimAbort, refusedAbort } from './commit/abort-errors.ts'
 import type { Decider } from './deciding-database/decider.ts'
 import type { Deciders } from './deciding-database/deciders.ts'
-import { needsCoordinators, TransactionAbortedError, type TransactionAbortReason } from './errors.ts'
+import type { RemoteBranch } from './deciding-database/services/remote-branch.ts'
+import type { Services } from './deciding-database/services/services.ts'
+import { TransactionAbortedError, type TransactionAbortReason } from './errors.ts'
 import type { Issuer, SharedIssuer } from './issuer.ts'
 import type { SerializableCall } from './serializable/serializable-call.ts'
 import type { TransactionOptions } from './transaction.ts'
@@ -27,8 +35,21 @@ export interface TransactionParts {
   readonly clusterId: (timeoutMs: number, signal: AbortSignal) => ClusterId | Promise<ClusterId>
   /** Undefined if coordinators decide. */
   readonly deciders?: Deciders | undefined
-  /** The branch numbers that this process may use. Default: all. */
-  readonly numbers?: readonly BranchId[]
+  /** Defined with `deciders`. */
+  readonly services?: Services | undefined
+  /** Signs the tickets of its calls. */
+  readonly secret?: string | undefined
+  /** Defined for the part of a service in its caller's transaction. */
+  readonly joined?: JoinedPart
+}
+
+export interface JoinedPart {
+  readonly ticket: CallTicket
+  /** The service's name, if the caller has no fleet. */
+  readonly name: string | undefined
+  readonly lockWaitMs: number
+  /** Makes the numbers of its branches. */
+  readonly random: () => number
 }
 
 /**
@@ -79,7 +100,35 @@ export abstract class TransactionLifecycle {
 
   /** Whether it is the part of a service in its caller's transaction. */
   get isJoined(): boolean {
-    return this.#parts.numbers !== undefined
+    return this.#parts.joined !== undefined
+  }
+
+  /** Whether it has joined a caller with a deciding database, which this process can't ask about the other branches. */
+  get isJoinedWithoutFleet(): boolean {
+    return this.#parts.joined?.ticket.recovery !== undefined
+  }
+
+  /** The number of a database's branch. */
+  numberIn(slot: BranchId): BranchId {
+    const { joined } = this.#parts
+    return joined === undefined ? slot : executionIn(slot, joined.random())
+  }
+
+  /** What calls between services need from a database's branch. */
+  beginOptions(resource: AnyResource<unknown>): BeginOptions | undefined {
+    const { joined, services, deciders } = this.#parts
+    if (joined !== undefined) return { detaches: true, lockWaitMs: joined.lockWaitMs }
+    return services?.all.length && deciders?.of(resource) !== undefined ? { showsRunning: true } : undefined
+  }
+
+  /** Undefined unless this process ends the branches of that service. */
+  remoteBranch(service: string, cluster: ClusterId, branch: BranchId, stage?: CommitStage): RemoteBranch | undefined {
+    return this.#parts.services?.branchIn(service, { cluster, txid: this.txid, branch }, stage)
+  }
+
+  /** Why the tickets of this process don't name a service of its `resources`. */
+  obstacleOf(service: string): Error | undefined {
+    return this.#parts.services?.of(service)?.failure
   }
 
   /** Whether the caller asked for `serializable` for the whole transaction, and not for named databases. */
@@ -123,6 +172,11 @@ export abstract class TransactionLifecycle {
   /** Milliseconds until the transaction's deadline, at least 0. */
   get remainingMs(): number {
     return Math.max(0, this.dueMs - this.#parts.clock.monotonicMs())
+  }
+
+  /** The deadline by the wall clock. */
+  get expiresMs(): number {
+    return this.#parts.clock.wallMs() + this.remainingMs
   }
 
   get ageMs(): number {
@@ -169,8 +223,8 @@ export abstract class TransactionLifecycle {
    * last one first. If the claim fails, a transaction in that database alone can still commit.
    */
   databaseCluster(resource: AnyResource<unknown>): ClusterId | Promise<ClusterId> {
-    const { deciders, sharedIssuer } = this.#parts
-    if (deciders === undefined) return this.cluster()
+    const { deciders, sharedIssuer, joined } = this.#parts
+    if (deciders === undefined) return joined?.ticket.recovery?.cluster ?? this.cluster()
     // Only PostgreSQL learns a branch's gid as late as PREPARE.
     if (this.#decider === undefined && resource.kind !== 'postgres') this.chooseDecider(resource)
     const own = deciders.of(resource)
@@ -181,8 +235,8 @@ export abstract class TransactionLifecycle {
   }
 
   /** The cluster for a ticket. A service may vote as soon as it is called, so this also waits for the claim. */
-  ticketCluster(): ClusterId | Promise<ClusterId> {
-    if (this.hasDeciders) return Promise.reject(needsCoordinators('a service'))
+  protected ticketCluster(): ClusterId | Promise<ClusterId> {
+    if (this.hasDeciders) this.chooseDecider()
     const cluster = this.cluster()
     if (this.isClaimed) return cluster
     return Promise.resolve(cluster).then(async (known) => {

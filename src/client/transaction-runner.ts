@@ -8,6 +8,7 @@ import type { Committer } from './commit/committer.ts'
 import { errorOfAttempt, escapesOf, revealingRollbacks } from './commit/escapes.ts'
 import { RunningReporter } from './connection/running-reporter.ts'
 import type { Deciders } from './deciding-database/deciders.ts'
+import type { Services } from './deciding-database/services/services.ts'
 import { StatementWatch, type StatementWatchParts } from './deciding-database/statement-watch.ts'
 import type { WaitMonitor } from './deciding-database/waits/wait-monitor.ts'
 import { backoffMs } from './defaults.ts'
@@ -39,8 +40,10 @@ export interface TransactionRunnerParts {
   readonly deadlockDetection: boolean
   /** Undefined if coordinators decide. */
   readonly deciders: Deciders | undefined
+  readonly services: Services | undefined
+  readonly secret: string | undefined
   /** Defined if this process recovers abandoned branches itself. */
-  readonly statementRuns: StatementWatchParts['statementRuns'] | undefined
+  readonly recovery: StatementWatchParts['recovery'] | undefined
   readonly waits: WaitMonitor | undefined
   readonly tracing: Tracing
   /** Returns the cluster's id, or asks the coordinators for it. */
@@ -61,10 +64,10 @@ export class TransactionRunner {
   #isClosing = false
 
   constructor(parts: TransactionRunnerParts) {
-    const { coordinators, clock, deadlockDetection, statementRuns, waits } = parts
+    const { coordinators, clock, deadlockDetection, recovery, waits } = parts
     this.#parts = parts
-    if (statementRuns !== undefined) {
-      this.#lockWaits = new StatementWatch({ clock, running: this.#running, statementRuns, waits })
+    if (recovery !== undefined) {
+      this.#lockWaits = new StatementWatch({ clock, running: this.#running, recovery, waits })
     } else if (deadlockDetection && coordinators.waiting !== undefined) {
       this.#lockWaits = new LockWaitReporter({ coordinators, clock, running: this.#running })
     }
@@ -146,7 +149,7 @@ export class TransactionRunner {
     serializable: SerializableCall | undefined,
   ): ActiveTransaction {
     if (this.#isClosing) throw new ConcordatClosedError()
-    const { txids, clock, clusterId, deciders } = this.#parts
+    const { txids, clock, clusterId, deciders, services, secret } = this.#parts
     const { txid, issuer, sharedIssuer } = txids.next()
     const tx = new ActiveTransaction({
       txid,
@@ -159,6 +162,8 @@ export class TransactionRunner {
       clock,
       clusterId,
       deciders,
+      services,
+      secret,
     })
     this.#running.set(tx.txid, tx)
     this.#lockWaits?.start()

@@ -32,6 +32,7 @@ export {
   type ResolveReport,
   type Service,
   type ServiceBranch,
+  type ServiceOptions,
   service,
   Tenants,
   type TenantsOptions,

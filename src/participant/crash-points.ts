@@ -22,8 +22,3 @@ export const JOURNAL_POINTS: SeamPoints<Journal<unknown>> = {
 export const INQUIRY_POINTS: SeamPoints<Pick<CoordinatorClient, 'inquire'>> = {
   inquire: ({ txid }) => ({ txid, before: 'service.inquiry.before-send', after: 'service.inquiry.answered' }),
 }
-
-/** The crash points of the ACKs that joined calls send by themselves. */
-export const JOINED_ACK_POINTS: SeamPoints<Pick<CoordinatorClient, 'ack'>> = {
-  ack: (txid) => ({ txid, before: 'joining.ack.before-send', after: 'joining.ack.sent' }),
-}

@@ -8,7 +8,7 @@ export {
   proofOfVote,
   VOTE_HEADER,
 } from './branch-ticket.ts'
-export type { CallReport, ReportedBranch, ReportedEscape } from './call-report.ts'
+export type { CallReport, CallState, CommitStage, ReportedBranch, ReportedEscape } from './call-report.ts'
 export {
   ESCAPES_HEADER,
   FAILED_STATUS,
@@ -19,8 +19,8 @@ export {
   parseEscapes,
   REPORT_HEADER,
 } from './call-report.ts'
-export type { CallTicket } from './call-ticket.ts'
-export { formatCallTicket, parseCallTicket } from './call-ticket.ts'
+export type { CallerRecovery, Callers, CallTicket, ReadTicket } from './call-ticket.ts'
+export { formatCallTicket, readCallTicket, SERVICE_ASKED_MAX, SERVICES_MAX } from './call-ticket.ts'
 export {
   databaseParticipantName,
   executionName,

@@ -2,7 +2,14 @@
 
 /** Returns the module that such a program uses after the upgrade. */
 export function upgrade(importPath, module) {
-  if (importPath === 'concordat') addScope(module.Concordat.prototype)
+  if (importPath === 'concordat') {
+    addScope(module.Concordat.prototype)
+    const construct = (target, [options, ...rest], made) =>
+      Reflect.construct(target, [withSecret(options), ...rest], made)
+    return { ...module, Concordat: new Proxy(module.Concordat, { construct }) }
+  }
+  if (importPath === 'concordat/joining')
+    return { ...module, joining: (options) => module.joining(withSecret(options)) }
   if (importPath === 'concordat/saga')
     return { ...module, sagas: (concordat, options) => module.sagas(concordat, { name: 'application', ...options }) }
   if (importPath !== 'concordat/messages') return module
@@ -12,6 +19,11 @@ export function upgrade(importPath, module) {
 /** An outbox without a name gets one, and keeps its tables. */
 function withName(options) {
   return options?.name === undefined ? { table: 'concordat_outbox', ...options, name: 'application' } : options
+}
+
+/** Callers and joining services of a fleet get the same secret. */
+function withSecret(options) {
+  return options?.coordinators === undefined ? options : { secret: 'the secret of the upgrade step', ...options }
 }
 
 const scoped = new WeakSet()

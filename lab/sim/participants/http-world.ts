@@ -1,9 +1,4 @@
-import type {
-  HttpExchange,
-  HttpPlace,
-  HttpRequest,
-  HttpResponse,
-} from '../../../src/coordinator/participants/http/http-exchange.ts'
+import type { HttpExchange, HttpPlace, HttpRequest, HttpResponse } from '../../../src/protocol/http/http-exchange.ts'
 import type { Process } from '../kernel/process.ts'
 
 /** The coordinators' credentials. Not a signature, because it contains the time, and clocks here jump by an hour. */

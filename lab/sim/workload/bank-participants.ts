@@ -1,5 +1,5 @@
 import type { ServerConfig } from '../../../src/coordinator/config/config.ts'
-import type { HttpPlace } from '../../../src/coordinator/participants/http/http-exchange.ts'
+import type { HttpPlace } from '../../../src/protocol/http/http-exchange.ts'
 import type { Process } from '../kernel/process.ts'
 import type { FoundState } from '../oracle/index.ts'
 import { HTTP_CALM, SERVICE_CREDENTIALS, SimHttpExchange } from '../participants/http-world.ts'

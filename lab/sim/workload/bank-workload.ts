@@ -1,7 +1,7 @@
 import type { Prng } from '../../../src/base/index.ts'
 import type { ServerConfig } from '../../../src/coordinator/config/config.ts'
-import type { HttpExchange, HttpPlace } from '../../../src/coordinator/participants/http/http-exchange.ts'
 import type { Resource } from '../../../src/databases/sql/index.ts'
+import type { HttpExchange, HttpPlace } from '../../../src/protocol/http/http-exchange.ts'
 import type { TransactionView } from '../../../src/protocol/transaction.ts'
 import { noFaults } from '../databases/index.ts'
 import type { Process } from '../kernel/process.ts'

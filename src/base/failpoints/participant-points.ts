@@ -96,8 +96,6 @@ export const SERVICE_POINTS = {
  * databases.
  */
 export const JOINING_POINTS = {
-  'joining.vote.before-send': joining('a branch is prepared or refused, before its vote is sent', 'either', 'P4, P7'),
-  'joining.vote.sent': joining('the vote was sent', 'either', 'P4, P7'),
-  'joining.ack.before-send': joining('a branch has ended as decided, before its ACK is sent', 'decided', 'P7'),
-  'joining.ack.sent': joining('the ACK was sent', 'decided', 'P7'),
+  'joining.prepare.before': joining('the handler has succeeded, before its branches prepare', 'abort', 'P4, P7'),
+  'joining.prepare.voted': joining('its branches are prepared, before the response is sent', 'abort', 'P4, P7'),
 } as const

@@ -11,18 +11,10 @@ import {
   type SettleResult,
   UNREPORTED_ROLLBACK,
 } from '../../databases/sql/index.ts'
-import type { BranchRecord, Decision } from '../../protocol/index.ts'
+import type { BranchRecord, CommitStage, Decision } from '../../protocol/index.ts'
 import { tenantOf } from '../tenants/tenant.ts'
 import { type BranchProgress, nextProgress, type ProgressEvent } from './branch-progress.ts'
 import type { OnePhaseResult, SessionBranch, WorkingBranch } from './session-branch.ts'
-
-/**
- * The order of phase two. The next owner of a lock, and the reader of a message, must find the rows of the other databases.
- *
- * - `rowsAndLocks`: the branch wrote, and asked for locks.
- * - `locks`: it did nothing but ask for locks, or it holds as a reader.
- */
-export type CommitStage = 'rows' | 'rowsAndLocks' | 'messages' | 'locks'
 
 /**
  * The result of phase two.

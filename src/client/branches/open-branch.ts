@@ -1,8 +1,9 @@
 import type { BranchId, ClusterId } from '../../base/index.ts'
 import type { KeyValueStore } from '../../databases/kv/index.ts'
-import { type AnyResource, type BranchIdentity, detached } from '../../databases/sql/index.ts'
+import { type AnyResource, type BranchIdentity, detached, ResourceUnavailableError } from '../../databases/sql/index.ts'
+import type { Callers } from '../../protocol/index.ts'
 import type { Service } from '../calls/service.ts'
-import { TransactionEndedError } from '../errors.ts'
+import { TransactionEndedError, UnsupportedTransactionError, unlistedService } from '../errors.ts'
 import type { TransactionLifecycle } from '../transaction-lifecycle.ts'
 import type { Branch } from './branch.ts'
 import { DatabaseBranch } from './database-branch.ts'
@@ -17,14 +18,15 @@ export type EnlistedBranch = DatabaseBranch | StoreBranch | ServiceBranch
 
 /** Begins to open a branch. Its `opening` settles when the participant is ready for work, or refuses: then `onFailure` is called first. */
 export function openBranch(
-  tx: TransactionLifecycle,
+  tx: TransactionLifecycle & { callers(): Promise<Callers> },
   participant: Participant<unknown>,
   branch: BranchId,
   onFailure: (error: unknown) => void,
 ): EnlistedBranch {
   const { signal } = tx
   if (participant.kind === 'service') {
-    const cluster = begin(tx, branch, async (identity) => identity.cluster, tx.ticketCluster())
+    const known = tx.callers().then((callers) => clusterFor(participant.name, callers, tx.obstacleOf(participant.name)))
+    const cluster = begin(tx, branch, async (identity) => identity.cluster, known)
     const service = new ServiceBranch(branch, participant.name, tx, cluster)
     service.opening.catch(onFailure)
     return service
@@ -42,14 +44,24 @@ export function openBranch(
     isolation: tx.isolationOf(participant.name),
     mayStayUnprepared: tx.hasDeciders,
     mayDeferBegin: true,
+    ...tx.beginOptions(participant),
   }
+  const number = tx.numberIn(branch)
   const opening = begin(
     tx,
-    branch,
+    number,
     (identity) => tx.serializable?.begin(participant, identity, options, tx) ?? participant.begin(identity, options),
     tx.databaseCluster(participant),
   )
-  return new DatabaseBranch(branch, participant, opening, onFailure)
+  return new DatabaseBranch(number, participant, opening, onFailure)
+}
+
+/** @throws unless a process could end the service's branch */
+function clusterFor(service: string, { cluster, recovery }: Callers, obstacle: Error | undefined): ClusterId {
+  if (recovery === undefined || recovery.services.includes(service)) return cluster
+  if (obstacle !== undefined) throw obstacle
+  if (!recovery.unreached.includes(service)) throw new UnsupportedTransactionError(unlistedService(service))
+  throw new ResourceUnavailableError(service, 'its endpoints have not answered the caller', { kind: 'service' })
 }
 
 function begin<T>(

@@ -3,6 +3,7 @@ import { warnOnce } from '../../databases/sql/index.ts'
 import type { BranchRecord } from '../../protocol/index.ts'
 import { BRANCH_HEADER, formatBranchTicket, proofOfVote, VOTE_HEADER } from '../../protocol/index.ts'
 import { type AnswerHeaders, headerIn } from '../calls/portable-report.ts'
+import type { RemoteBranch } from '../deciding-database/services/remote-branch.ts'
 
 /** The parts of a transaction that this file uses. */
 interface Surrounding {
@@ -10,6 +11,7 @@ interface Surrounding {
   readonly isOpen: boolean
   readonly isJoined: boolean
   readonly remainingMs: number
+  remoteBranch(service: string, cluster: ClusterId, branch: BranchId): RemoteBranch | undefined
 }
 
 /** The branch in which one call to a service does its work. */
@@ -20,6 +22,8 @@ export class ServiceBranch {
   readonly participant: string
   /** @internal */
   record: BranchRecord
+  /** Defined once it is open, if a database decides. @internal */
+  remote: RemoteBranch | undefined
   /** Resolves when the cluster is known, because a ticket contains it. @internal */
   readonly opening: Promise<ServiceBranch>
   readonly #tx: Surrounding
@@ -36,6 +40,7 @@ export class ServiceBranch {
     this.#tx = tx
     this.opening = cluster.then((known) => {
       this.#cluster = known
+      this.remote = tx.remoteBranch(participant, known, branch)
       this.isOpening = false
       return this
     })

@@ -1,4 +1,16 @@
-import { type BranchId, logError, makeGid, type Timer, type Txid, toError, warn } from '../../base/index.ts'
+import {
+  type Clock,
+  ConcordatError,
+  hit,
+  type Logger,
+  logError,
+  parseGid,
+  slotOf,
+  type Timer,
+  type Txid,
+  toError,
+  warn,
+} from '../../base/index.ts'
 import {
   type AnyResource,
   ambientTransaction,
@@ -7,11 +19,10 @@ import {
   isRetryable,
   refuse,
 } from '../../databases/sql/index.ts'
-import type { BranchRecord, CastVote, CoordinatorClient, Decision } from '../../protocol/index.ts'
 import {
   type CallReport,
   type CallTicket,
-  ESCAPED_VOTE,
+  type CoordinatorClient,
   ESCAPES_HEADER,
   formatCallReport,
   formatEscapes,
@@ -19,90 +30,86 @@ import {
   REPORT_HEADER,
   type ReportedBranch,
   type ReportedEscape,
-  voteToAbort,
 } from '../../protocol/index.ts'
 import { ActiveTransaction } from '../active-transaction.ts'
 import { Ambient } from '../ambient.ts'
-import { databasesIn, hasSession } from '../branches/branch.ts'
+import type { Background } from '../background.ts'
+import { type Branch, databasesIn, hasSession } from '../branches/branch.ts'
 import { DatabaseBranch } from '../branches/database-branch.ts'
-import type { SessionBranch, WorkingBranch } from '../branches/session-branch.ts'
+import type { SessionBranch } from '../branches/session-branch.ts'
 import { escapesOf, logEscape } from '../commit/escapes.ts'
-import { TooManyBranchesError, TransactionEndedError } from '../errors.ts'
+import {
+  CoordinatorUnavailableError,
+  TransactionAbortedError,
+  TransactionEndedError,
+  UnsupportedTransactionError,
+} from '../errors.ts'
+import type { Ending, Hooks } from '../hooks.ts'
 import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
+import { mayRunAgain } from '../retryable.ts'
 import type { Transaction } from '../transaction.ts'
-import { emptySession, JoinedHooks } from './joined-hooks.ts'
-import type { JoinedResource, JoinedWork } from './joined-work.ts'
+import { endingOf } from './joined-hooks.ts'
 import { type AnswerHeaders, headerIn } from './portable-report.ts'
 
-export interface JoinedParts {
-  readonly ticket: CallTicket
-  readonly work: JoinedWork
-  /** Returns the database of this name; undefined when this process can't join in it. */
-  readonly resource: (name: string) => JoinedResource | undefined
-  /** How long after the transaction's deadline a coordinator may still send PREPARE, in ms. */
-  readonly slackMs: number
-  /** For hooks: the database under whose name a call without a branch receives PREPARE, and where to ask for the outcome. */
-  readonly home?: JoinedHome | undefined
+/** What all joined calls of a process share. */
+export interface JoinedService {
+  /** For messages, and the participant of its branches unless the caller has a fleet. */
+  readonly name: string
+  readonly resources: readonly AnyResource<unknown>[]
+  /** Signs the tickets of its own calls. */
+  readonly secret: string
+  readonly lockTimeoutMs: number
+  readonly clock: Clock
+  /** Returns a number from 0 to below 1. It names branches, so it must differ between processes. */
+  readonly random: () => number
+  readonly logger: Logger
+  readonly background: Background
+  readonly fleet?: Pick<CoordinatorClient, 'configuredDatabases'> | undefined
+  /** Called once, when the call needs no session any more. */
+  readonly onEnd?: (call: JoinedTransaction) => void
 }
 
-export interface JoinedHome {
-  readonly resource: AnyResource<unknown>
-  readonly coordinators: Pick<CoordinatorClient, 'inquire'>
-}
-
-/** Only `seal` changes it, and only once. A call whose handler has succeeded fails with an `objection`. */
+/** A call whose handler has succeeded fails with an `objection`, or in its vote. */
 type JoinedState =
-  { readonly kind: 'working' | 'joined' } | { readonly kind: 'failed'; readonly objection: Error | undefined }
-
-/** How long, in ms, to keep a decided branch that its database can't end yet. */
-const KEEP_MS = 60_000
+  | { readonly kind: 'working' | 'voting' | 'joined' }
+  | { readonly kind: 'failed'; readonly objection: Error | undefined; readonly isVote?: true }
 
 const FORWARDED_TICKET =
   "A joined handler has forwarded the header concordat-tx, so another service's work could be missing from the commit. Call services that join with tx.fetch(), and remove the header for others."
 
-const LEFT_OUT =
-  'a transaction may have committed without a call that had succeeded here and is now rolled back; check for a lost response, a dead caller, or a ticket that was sent more than once'
-
 /**
- * What one service handler does in its caller's transaction. It is `working` while the handler runs, then `joined` (reported to the
- * caller, waiting for PREPARE and the decision) or `failed`.
+ * What one execution of a service's handler does in its caller's transaction. It is `working` while the handler runs, `voting` while its
+ * branches prepare, and then `joined` or `failed`. Its report is its vote. Afterwards the branches live only in their databases, so any
+ * process can end them.
  *
  * Invariants:
- * 1. A branch is prepared only when a coordinator sends PREPARE, and coordinators do so only for branches that the commit request names.
- *    So a call whose report got lost, or that a proxy repeated, is never prepared and can't commit.
- * 2. An unprepared branch is rolled back when the handler fails, when the transaction was decided without the branch, and at the deadline. It
- *    gave no vote, so it promised nothing (P4).
+ * 1. P1: its branches have numbers that no other execution has, and only its own report names them. So a call whose report got lost, or that
+ *    a proxy repeated, can't commit.
+ * 2. P4: it rolls back its own branches only before it is `joined`.
  * 3. The answer is the last thing that the caller learns from this process. So it names the escapes that a later rollback would cause (P10).
  */
 export class JoinedTransaction {
-  /** Always true, because the caller may be waiting in another service. */
-  readonly mayWaitElsewhere = true
   readonly tx: Transaction
   readonly ticket: CallTicket
-  /** Rolls back the branches that are not prepared by then. */
   readonly #deadline: Timer
   readonly #tx: ActiveTransaction
   readonly #ambient: Ambient
-  readonly #parts: JoinedParts
-  readonly #votes = new Map<BranchId, Promise<CastVote>>()
-  readonly #decisions = new Map<BranchId, Decision>()
-  #decidedMs = Number.POSITIVE_INFINITY
+  readonly #service: JoinedService
   #state: JoinedState = { kind: 'working' }
   readonly #hangUp = new AbortController()
-  /** Running rollbacks. */
-  #rollbacks = 0
-  #hooks: JoinedHooks | undefined
-  /** Resolves when the databases have shown the escapes that the answer must name. */
-  #revealing: Promise<unknown> = Promise.resolve()
+  #hooks: Hooks | undefined
+  /** Resolves when the databases have voted, and have shown the escapes that the answer must name. */
+  #answerable: Promise<unknown> = Promise.resolve()
   readonly #escapesOnAbort: ReportedEscape[] = []
   /** Whether another service has answered this call's ticket. Its work is unknown, and no report can cover it. */
   #isShared = false
 
-  constructor(parts: JoinedParts) {
-    const { ticket, work, slackMs } = parts
-    const { clock } = work
+  constructor(ticket: CallTicket, service: JoinedService) {
+    const { clock, random, secret, lockTimeoutMs } = service
     const timeoutMs = Math.max(1, ticket.timeoutMs)
-    this.#parts = parts
+    // With jitter, so that of the calls in a deadlock one gives up first.
+    const lockWaitMs = Math.ceil(lockTimeoutMs * (0.75 + random() / 2))
+    this.#service = service
     this.ticket = ticket
     this.#tx = new ActiveTransaction({
       txid: ticket.txid,
@@ -110,11 +117,15 @@ export class JoinedTransaction {
       signal: this.#hangUp.signal,
       clock,
       clusterId: () => ticket.cluster,
-      numbers: ticket.numbers,
+      secret,
+      joined: { ticket, name: ticket.recovery && service.name, lockWaitMs, random },
     })
     this.tx = this.#tx
     this.#ambient = new Ambient(this.#tx)
-    this.#deadline = clock.after(timeoutMs + slackMs, () => this.expire())
+    this.#deadline = clock.after(timeoutMs, () => {
+      this.#tx.expire()
+      this.seal(false)
+    })
   }
 
   get txid(): Txid {
@@ -136,44 +147,14 @@ export class JoinedTransaction {
     return databasesIn(this.#tx.branches)
   }
 
-  /** Whether the call has failed, so no caller waits for the results of its running statements. */
-  get isDying(): boolean {
-    return this.phase === 'failed' || this.#tx.isDying
-  }
-
-  get hasEscaped(): boolean {
-    return escapesOf(this.#tx).length > 0
-  }
-
-  /** Whether the answer must wait for a database, which may reveal an escape. Otherwise `seal` and `headers` suffice. */
-  get mayRevealEscape(): boolean {
-    return this.branches.some(mayRevealEscape)
+  /** Whether the answer must wait for a database. Otherwise `seal` and `headers` suffice. */
+  get needsDatabase(): boolean {
+    return this.branches.length > 0 || this.#tx.hasHooks || this.phase === 'voting'
   }
 
   /** Whether a stream is running. If its reader has just left, Knex closes it only in the next tick, for which `answer` waits. */
   get isStreaming(): boolean {
     return this.branches.some(({ session }) => session?.isOnlyStreaming === true)
-  }
-
-  /** The branches in which statements may run, for the detection of deadlocks. */
-  working(): Generator<WorkingBranch> {
-    return this.#tx.working()
-  }
-
-  /** Whether this process can forget the call. The coordinators' resolver ends branches that could not end here. */
-  isSpent(nowMs: number): boolean {
-    if (this.phase === 'working' || this.#rollbacks > 0) return false
-    if (nowMs - this.#decidedMs > KEEP_MS) return true
-    return this.#hooks?.isPending !== true && this.branches.every(({ phase }) => phase === 'ended')
-  }
-
-  /**
-   * Whether no other call may use this number of the ticket. The caller gives the unused ones to later calls, even if this
-   * call has failed: a balancer may have repeated it at another replica. An equal ticket does not prove a repetition,
-   * because each joined call counts its own calls from 0.
-   */
-  withholds(number: BranchId): boolean {
-    return this.phase === 'working' || this.#tx.branches.some(({ record }) => record.branch === number)
   }
 
   /** Runs the handler. Its plain calls of databases are part of the transaction, as in `transaction()`. */
@@ -182,32 +163,36 @@ export class JoinedTransaction {
   }
 
   /**
-   * Refuses further work, because the handler has ended. Rolls its work back unless the handler succeeded, awaited every call, and got a
-   * report from each service that it called.
+   * Refuses further work, because the handler has ended. Begins to prepare its work if the handler succeeded, awaited every call, and got a
+   * report from each service that it called. Otherwise rolls it back.
    */
   seal(succeeded: boolean): void {
     if (this.phase !== 'working') return
-    const objection = succeeded ? (this.#objection() ?? this.#ensureBranchForHooks()) : undefined
+    const { clock, logger } = this.#service
+    const objection = succeeded ? this.#objection() : undefined
+    const hasFailed = !succeeded || objection !== undefined
     this.#ambient.close()
     this.#ambient.release()
     this.#tx.end()
-    this.#tx.dispose()
-    this.#state = succeeded && objection === undefined ? { kind: 'joined' } : { kind: 'failed', objection }
-    this.#takeHooks()
-    const { txid, work } = { txid: this.txid, work: this.#parts.work }
-    if (objection !== undefined)
-      work.logger.warn({ txid, err: objection }, 'a joined call can not take part in its transaction')
-    for (const branch of this.branches) branch.onEscape((error) => logEscape(work.logger, txid, error))
+    clock.cancel(this.#deadline)
+    if (hasFailed) this.#ambient.failedHooks = this.#tx.keepHooks()
+    this.#hooks = this.#tx.takeHooks()
+    for (const branch of this.branches) branch.onEscape((error) => logEscape(logger, this.txid, error))
     // The pools then serve other callers.
-    if (this.#state.kind === 'failed') detached(() => this.#rollBack())
-    else detached(() => this.#sealBranches())
+    if (hasFailed) detached(() => this.#fail({ kind: 'failed', objection }))
+    else if (this.branches.length === 0 && this.#hooks === undefined) this.#join()
+    else {
+      this.#state = { kind: 'voting' }
+      this.#answerable = detached(() => this.#vote())
+    }
+    for (const branch of this.#tx.branches.filter(hasSession)) branch.seal()
   }
 
   /** As `seal`. Never rejects. @returns the headers for the answer */
   async answer(succeeded: boolean): Promise<ReadonlyMap<string, string>> {
     if (succeeded && this.isStreaming) await new Promise<void>((resolve) => process.nextTick(resolve))
     this.seal(succeeded)
-    for (let awaited: unknown; awaited !== this.#revealing; await awaited) awaited = this.#revealing
+    for (let awaited: unknown; awaited !== this.#answerable; await awaited) awaited = this.#answerable
     return this.headers(succeeded)
   }
 
@@ -216,7 +201,7 @@ export class JoinedTransaction {
     const headers = await this.answer(false)
     if (!headers.has(ESCAPES_HEADER)) throw error
     const err = toError(error)
-    logError(this.#parts.work.logger, { txid: this.txid, err }, `the handler of a joined call failed: ${err.message}`)
+    logError(this.#service.logger, { txid: this.txid, err }, `the handler of a joined call failed: ${err.message}`)
     return headers
   }
 
@@ -224,9 +209,9 @@ export class JoinedTransaction {
   noteRequest(ticket: string): void {
     if (ambientTransaction() !== this.#ambient || this.#tx.calls?.owns(ticket) === true) return
     // The caller learns only that the call has failed.
-    warn(this.#parts.work.logger, { txid: this.txid }, FORWARDED_TICKET)
-    if (this.phase === 'working') refuse(FORWARDED_TICKET, this)
-    else this.giveUp('its handler forwarded the ticket after the response')
+    warn(this.#service.logger, { txid: this.txid }, FORWARDED_TICKET)
+    if (this.phase === 'working') refuse(FORWARDED_TICKET, this.#tx)
+    else this.#isShared = true
   }
 
   /**
@@ -242,7 +227,7 @@ export class JoinedTransaction {
 
   /** @param succeeded a framework may still turn the response of a sealed call into a failure */
   headers(succeeded: boolean): ReadonlyMap<string, string> {
-    if (this.#isShared) warn(this.#parts.work.logger, { txid: this.txid }, FORWARDED_TICKET)
+    if (this.#isShared) warn(this.#service.logger, { txid: this.txid }, FORWARDED_TICKET)
     const headers = new Map([[REPORT_HEADER, formatCallReport(this.#report(succeeded && !this.#isShared))]])
     const hasUnreportedCall = this.#tx.calls?.hasUnreportedCall === true || this.#isShared
     const escapes = this.#escapes()
@@ -255,151 +240,120 @@ export class JoinedTransaction {
    * calls.
    */
   hungUp(): void {
-    if (this.phase !== 'working') return
-    this.#hangUp.abort()
+    if (this.phase === 'working' || this.phase === 'voting') this.#hangUp.abort()
     this.seal(false)
   }
 
-  /** Prepares a branch and returns its vote. A repeated PREPARE gets the same vote. */
-  vote(branch: BranchId): Promise<CastVote> {
-    const known = this.#votes.get(branch)
-    if (known !== undefined) return known
-    const found = this.#find(branch)
-    const canPrepare = this.phase === 'joined' && found?.phase === 'open'
-    const vote = canPrepare ? this.#castVote(found) : this.#voteToAbort(this.phase === 'joined')
-    this.#votes.set(branch, vote)
-    return vote
-  }
-
-  /** Whether a branch waits for PREPARE or for the decision, so this process must ask the coordinators about it. */
-  waitsFor(branch: BranchId): 'joined' | 'voted' | undefined {
-    const phase = this.phase === 'joined' && !this.#decisions.has(branch) ? this.#find(branch)?.phase : undefined
-    if (phase === 'open') return 'joined'
-    return phase === 'prepared' || phase === 'unknown' ? 'voted' : undefined
-  }
-
-  /** Ends a branch as decided and sends the ACK. If the database does not allow it yet, it retries in the background. */
-  async decide(branch: BranchId, decision: Decision, isForgotten = false): Promise<void> {
-    const found = this.#find(branch)
-    if (found === undefined || this.phase === 'working') return
-    await this.#votes.get(branch)
-    if (found.phase === 'open') {
-      // To a participant without a vote, the coordinators present a finished commit as forgotten.
-      if (this.phase === 'joined' && (decision === 'commit' || isForgotten))
-        warn(this.#parts.work.logger, { txid: this.txid }, LEFT_OUT)
-      this.giveUp(`the transaction was decided (${decision}) without its vote`)
-    }
-    const resource = this.#parts.resource(found.resource.name)
-    if (found.phase !== 'ended' && !found.isHolding) {
-      this.#decisions.set(branch, decision)
-      this.#decidedMs = this.#parts.work.clock.monotonicMs()
-      // `finish` sends the ACK.
-      await resource?.finisher.finish({ txid: this.txid, branches: [found] }, decision)
-      // A forgotten transaction may have committed, if the resolver ended this branch.
-      this.#hooks?.ended([branch], isForgotten ? 'unknown' : decision === 'commit' ? 'committed' : 'rolledBack')
-    } else if (decision === 'abort' || this.#decisions.get(branch) === 'commit') {
-      // A repeated decision. A branch that ended without a vote did not commit, so it must not acknowledge a commit.
-      resource?.ack(this.txid, [branch])
-    }
-  }
-
-  /** Marks the call abort-only while its handler runs. */
-  abortWith(why: Error): void {
-    this.#tx.abortWith(why)
-  }
-
-  /** Lets the call leave memory before its deadline, unless a branch may still need that. */
-  dispose(): void {
-    this.#hooks?.abandon()
-    if (this.branches.every(({ phase }) => phase !== 'open')) this.#parts.work.clock.cancel(this.#deadline)
-  }
-
-  /** Called at the deadline: rolls back branches that are not prepared. */
-  expire(): void {
-    if (this.phase === 'working') return this.seal(false)
-    // A caller may die after a commit in one phase, before the coordinators learn of it.
-    if (this.phase === 'joined' && this.branches.some(({ phase }) => phase === 'open'))
-      warn(this.#parts.work.logger, { txid: this.txid }, LEFT_OUT)
-    this.giveUp('its time is over')
-    this.#endHolding(undefined)
-  }
-
-  /** Rolls back branches that are not prepared, because no coordinator will send PREPARE any more. */
-  giveUp(why: string): void {
-    const unprepared = this.branches.filter(({ phase }) => phase === 'open')
-    if (unprepared.length === 0) return
-    const { logger } = this.#parts.work
-    logger.warn(
-      { txid: this.txid, branches: unprepared.map(({ branchId }) => branchId), why },
-      'no coordinator sent PREPARE for a joined call, so it is rolled back',
-    )
-    this.#rollBack()
-  }
-
-  /** Rolls back what is not prepared, because the process stops. The coordinators' resolver ends the prepared branches. */
+  /** Rolls the call back unless it has voted, because the process stops. */
   leave(): void {
-    if (this.phase === 'working') {
-      this.#tx.abortOnClose()
-      this.seal(false)
-    }
-    this.giveUp('this process closes')
-    for (const branch of this.branches) this.#parts.resource(branch.resource.name)?.finisher.handOver([branch])
+    if (this.phase === 'working') this.#tx.abortOnClose()
+    this.seal(false)
   }
 
-  /** Gives a call with hooks a branch if it has none: see `JoinedHooks`. @returns an error if that is impossible */
-  #ensureBranchForHooks(): Error | undefined {
-    const { home } = this.#parts
-    if (!this.#tx.hasHooks || this.branches.length > 0 || home === undefined) return undefined
-    const number = this.#tx.takeBranchNumber()
-    if (number === undefined) {
-      return new TooManyBranchesError(
-        'a joined call with afterCommit() or afterRollback() needs a branch of its own; let its caller reserve one more with { branches }',
-      )
-    }
-    const session = emptySession(makeGid(this.ticket.cluster, this.txid, number))
-    this.#tx.branches.push(new DatabaseBranch(number, home.resource, Promise.resolve(session)))
-    return undefined
+  /** Fails the call if a statement of `branch` waits for a prepared branch of this transaction, which ends only after the call. */
+  async failIfSelfBlocked({ session, resource }: DatabaseBranch): Promise<void> {
+    const statement = session?.underWay
+    const blockers = ((await session?.preparedBlockers?.()) ?? []).map(parseGid)
+    const isOwn = blockers.length > 0 && blockers.every((each) => each?.txid === this.txid)
+    if (!isOwn || this.phase !== 'working' || session?.underWay !== statement) return
+    const isBelow = (number: number) =>
+      this.#tx.branches.some((each) => 'reported' in each && each.reported.branch === number)
+    // An earlier execution of this call, whose response was lost, is a stray. A new attempt does not meet it.
+    const retryable = blockers.every(
+      (each) => this.ticket.numbers.includes(slotOf(each!.branch)) && !isBelow(each!.branch),
+    )
+    const what = retryable
+      ? `a repeated call waited in "${resource.name}" for a lock of its first execution`
+      : `a call waited in "${resource.name}" for a lock that another call of the same transaction holds until it ends; change the same rows in one call only`
+    const details = { txid: this.txid, reason: 'deadlock', participant: resource.name, retryable } as const
+    session?.noteBlocked?.()
+    this.#tx.interrupt(new TransactionAbortedError(what, details))
+    this.seal(false)
   }
 
-  #sealBranches(): void {
+  async #vote(): Promise<void> {
+    const refusal = await this.#prepare().catch(toError)
+    const objection = refusal ?? this.#tx.abortCause
+    if (objection !== undefined) return this.#fail({ kind: 'failed', objection, ...(refusal && { isVote: true }) })
+    for (const branch of this.branches) if (branch.isInDoubt) this.#service.background.track(branch.handOver())
+    hit('joining.prepare.voted', this.txid)
+    this.#join()
+  }
+
+  /** @returns why a branch can't commit */
+  async #prepare(): Promise<Error | undefined> {
     const ask = async ({ session, resource }: DatabaseBranch): Promise<void> => {
       if (await session?.escapesOnAbort?.())
         this.#escapesOnAbort.push({ gid: session!.gid, resource: resource.name, isOnAbort: true })
     }
-    if (this.mayRevealEscape) this.#revealing = Promise.all(this.branches.map(ask))
-    for (const branch of this.#tx.branches.filter(hasSession)) branch.seal()
+    if (this.branches.some(mayRevealEscape)) await Promise.all(this.branches.map(ask))
+    // Only a prepared branch can tell the hooks how the call has ended.
+    const watched = this.#hooks && (this.branches[0] ?? (await this.#tx.openAfterEnd(this.#service.resources[0]!)))
+    watched?.session?.leaveEvidence?.()
+    if (this.ticket.recovery === undefined) await this.#assertRecoverable()
+    hit('joining.prepare.before', this.txid)
+    const votes = await Promise.all(this.branches.map((branch) => branch.prepare()))
+    const refusal = votes.find((vote) => 'cause' in vote)?.cause
+    if (refusal !== undefined || watched === undefined) return refusal
+    const blind = this.branches.find(
+      (each) => (each.isInDoubt || each === watched) && each.record.evidence === undefined,
+    )
+    return (
+      blind && new UnsupportedTransactionError(`hooks in a joined call need witness rows in "${blind.resource.name}"`)
+    )
   }
 
-  #takeHooks(): void {
-    if (this.phase === 'failed') this.#ambient.failedHooks = this.#tx.keepHooks()
-    const hooks = this.#tx.takeHooks()
-    if (hooks === undefined && !this.branches.some((branch) => this.#mayHold(branch))) return
-    const { ticket, work, home } = this.#parts
-    const endHolding = (decision: Decision | undefined): void => this.#endHolding(decision)
-    const branches = this.branches.map(({ branchId }) => branchId)
-    const hasEscaped = (isRolledBack: boolean): boolean => (isRolledBack ? this.#escapes().length > 0 : this.hasEscaped)
-    this.#hooks = new JoinedHooks({
-      hooks,
-      endHolding,
-      ticket,
-      work,
-      branches,
-      coordinators: home?.coordinators,
-      hasEscaped,
-    })
+  /** P7: a branch that the coordinators can't end would keep its locks for ever. */
+  async #assertRecoverable(): Promise<void> {
+    const known = await this.#service.fleet?.configuredDatabases?.(this.#tx.remainingMs)
+    if (known === undefined) return
+    if ('kind' in known && known.retryable) throw new CoordinatorUnavailableError(known.message)
+    if ('kind' in known)
+      throw new UnsupportedTransactionError(
+        `the coordinators must be upgraded first, or the service needs the role application (${known.message})`,
+      )
+    const name = this.branches.find(({ resource }) => !known.includes(resource.name))?.resource.name
+    if (name !== undefined)
+      throw new UnsupportedTransactionError(
+        `the coordinators do not know the database "${name}"; add it to their resources`,
+      )
   }
 
-  /** A branch that only read stays open until the outcome is known, because it may have sent a notification. */
-  #mayHold(branch: DatabaseBranch): boolean {
-    return this.phase === 'joined' && branch.seemsReader
+  #join(): void {
+    const prepared = this.branches.filter(({ isInDoubt }) => isInDoubt)
+    this.#state = { kind: 'joined' }
+    this.#end()
+    if (this.#hooks !== undefined) this.#runHooks(endingOf(this.txid, prepared, this.#service))
   }
 
-  #endHolding(decision: Decision | undefined): void {
-    const { work, resource } = this.#parts
-    for (const branch of this.branches.filter(({ isHolding }) => isHolding)) {
-      const { finisher } = resource(branch.resource.name)!
-      work.background.track(finisher.endHolding({ txid: this.txid, branches: [branch] }, decision))
+  #fail(state: JoinedState & { kind: 'failed' }): void {
+    const { logger, background } = this.#service
+    this.#state = state
+    if (state.objection !== undefined)
+      logger.warn({ txid: this.txid, err: state.objection }, 'a joined call can not take part in its transaction')
+    // The caller sends the abort to the stores and services that are reported.
+    const branches = this.#tx.branches.filter(hasSession)
+    const rollbacks = branches.map(rollBack)
+    const revealing = rollbacks.filter((_, index) => mayRevealEscape(branches[index]!))
+    this.#answerable = Promise.allSettled(revealing)
+    this.#tx.calls?.escapes.rollBack()
+    const ended = Promise.allSettled(rollbacks).then(() => this.#end())
+    background.track(ended)
+    this.#runHooks(ended.then(() => 'rolledBack'))
+  }
+
+  #end(): void {
+    this.#tx.dispose()
+    this.#service.onEnd?.(this)
+  }
+
+  #runHooks(found: Promise<Ending>): void {
+    const { background, logger } = this.#service
+    const run = (ending: Ending): unknown => {
+      const escapes = ending === 'rolledBack' ? this.#escapes() : escapesOf(this.#tx)
+      return this.#hooks?.run(escapes.length > 0 ? 'unknown' : ending, this.txid, logger)
     }
+    background.track(found.then(run))
   }
 
   #objection(): Error | undefined {
@@ -409,8 +363,10 @@ export class JoinedTransaction {
     if (unawaited !== undefined) return notAwaited(unawaited)
     for (const branch of branches.filter(hasSession)) {
       const { kind, participant } = branch.record
-      if (kind === 'local' && this.#parts.resource(participant) === undefined) {
-        return new Error(`"${participant}" is not among the resources that were given to joining()`)
+      if (kind === 'local' && !this.#service.resources.some(({ name }) => name === participant)) {
+        return new UnsupportedTransactionError(
+          `"${participant}" is not among the resources that were given to joining()`,
+        )
       }
       const objection = branch.objection()
       if (objection !== undefined)
@@ -426,73 +382,43 @@ export class JoinedTransaction {
   }
 
   #report(succeeded: boolean): CallReport {
-    const { txid, ticket } = this
-    const isFailed = this.phase === 'failed'
-    // After a failed call, the report names only the branches that this process can't roll back itself.
-    const branches = this.#tx.branches.filter((branch) => !isFailed || !hasSession(branch))
-    const state = isFailed || !succeeded ? 'failed' : 'joined'
-    return { txid, call: ticket.call, state, branches: branches.map(({ record }) => this.#reported(record)) }
+    const { txid, ticket, phase } = this
+    const { calls, branches: all } = this.#tx
+    // After a failure, the report names only the branches that this process does not roll back itself.
+    const branches = all.flatMap((branch) => (phase === 'failed' && hasSession(branch) ? [] : this.#reported(branch)))
+    const hasStrays = calls?.mayHaveStrays === true || this.#isShared
+    const ending = phase === 'joined' && succeeded ? { state: 'joined' as const } : this.#whyNot()
+    return { txid, call: ticket.call, service: this.#service.name, branches, hasStrays, ...ending }
   }
 
-  #reported({ branch, kind, participant }: BranchRecord): ReportedBranch {
-    if (kind !== 'local') return { branch, kind, participant }
-    return { branch, kind: 'service', participant: this.#parts.resource(participant)?.participant ?? '' }
-  }
-
-  async #castVote(branch: DatabaseBranch): Promise<CastVote> {
-    if (branch.isBusy) {
-      this.#rollBack()
-      return voteToAbort(false)
+  /** A failure that is not the handler's own says whether a new attempt may succeed, whatever status the handler has chosen. */
+  #whyNot(): Pick<CallReport, 'state' | 'why'> {
+    const { objection, isVote } = this.#state.kind === 'failed' ? this.#state : {}
+    const { abortCause, calls } = this.#tx
+    if (isVote) return { state: mayRunAgain(objection) ? 'transientVote' : 'permanentVote', why: objection?.message }
+    const below = calls?.stoppedBy
+    if (below !== undefined) return { state: below.state, why: `its call to "${below.service}" failed: ${below.why}` }
+    const reason = abortCause instanceof TransactionAbortedError ? abortCause.reason : undefined
+    // A call below that has failed like this has given the handler its response.
+    const isHandlers = reason === 'requested' || (reason === 'callFailed' && !mayRunAgain(abortCause))
+    const poison = this.branches.map(({ session }) => session?.poisonedBy).find(isRetryable)
+    const stop = abortCause instanceof ConcordatError && !isHandlers ? abortCause : poison
+    if (stop === undefined) return { state: 'failed', why: objection?.message }
+    return {
+      state: mayRunAgain(stop) ? 'transient' : 'permanent',
+      why: stop instanceof TransactionAbortedError ? stop.what : stop.message,
     }
-    if (this.#mayHold(branch)) await branch.hold()
-    if (branch.phase === 'open') return this.#prepare(branch)
-    // It was rolled back meanwhile.
-    if (!branch.isHolding) return this.#voteToAbort(true)
-    this.#hooks?.ended([branch.branchId], 'readOnly')
-    return { vote: 'readOnly', evidence: undefined }
   }
 
-  async #prepare(branch: DatabaseBranch): Promise<CastVote> {
-    const result = await branch.prepare()
-    const { name } = branch.resource
-    if (result.kind === 'abort' || result.kind === 'unknown') {
-      this.#parts.work.logger.warn(
-        { txid: this.txid, resource: name, err: result.cause },
-        'a joined branch can not commit',
-      )
-    }
-    if (branch.phase === 'ended')
-      this.#hooks?.ended([branch.branchId], result.kind === 'readOnly' ? 'readOnly' : 'rolledBack')
-    if (result.kind === 'abort' || result.kind === 'unknown') return this.#voteToAbort(isRetryable(result.cause))
-    return { vote: result.kind, evidence: branch.record.evidence }
-  }
-
-  /** A new attempt would repeat work that has escaped, which a running rollback may still reveal. */
-  async #voteToAbort(isTransient: boolean): Promise<CastVote> {
-    await this.#revealing
-    return this.hasEscaped ? ESCAPED_VOTE : voteToAbort(isTransient)
-  }
-
-  /** Rolls back all branches that are not prepared. */
-  #rollBack(): void {
-    this.#rollbacks += 1
-    const unprepared = this.branches.filter(({ phase }) => phase === 'open').map(({ branchId }) => branchId)
-    // The coordinators send the abort to key-value stores that were reported. A store that has voted ignores this process.
-    const branches = this.#tx.branches.filter(hasSession)
-    const rollbacks = branches.map(rollBackUnprepared)
-    const revealing = rollbacks.filter((_, index) => mayRevealEscape(branches[index]!))
-    this.#revealing = Promise.allSettled([this.#revealing, ...revealing])
-    this.#tx.calls?.escapes.rollBack()
-    this.#parts.work.background.track(
-      Promise.all(rollbacks).finally(() => {
-        this.#rollbacks -= 1
-        this.#hooks?.ended(unprepared, 'rolledBack')
-      }),
-    )
-  }
-
-  #find(branch: BranchId): DatabaseBranch | undefined {
-    return this.branches.find(({ branchId }) => branchId === branch)
+  #reported(branch: Branch): ReportedBranch | [] {
+    if ('reported' in branch) return branch.reported
+    const { branch: number, kind, participant, evidence } = branch.record
+    if (kind !== 'local') return { branch: number, kind, participant }
+    const { isInDoubt, hasMessages, session, commitStage } = branch as DatabaseBranch
+    if (!isInDoubt) return []
+    const stage = hasMessages || session?.hasWritten !== false ? commitStage : 'locks'
+    if (this.ticket.recovery === undefined) return { branch: number, kind: stage, participant, evidence }
+    return { branch: number, kind: stage, participant: this.#service.name }
   }
 }
 
@@ -500,11 +426,14 @@ function mayRevealEscape(branch: SessionBranch): branch is DatabaseBranch {
   return branch instanceof DatabaseBranch && branch.session?.escapesOnAbort !== undefined
 }
 
-async function rollBackUnprepared(branch: SessionBranch): Promise<void> {
-  // A prepared branch may still commit.
-  const mayEscape = mayRevealEscape(branch) && branch.phase === 'open'
+/** What stays prepared after one attempt is a stray, which the caller's recovery rolls back. */
+async function rollBack(branch: SessionBranch): Promise<void> {
+  if (branch instanceof DatabaseBranch && branch.isInDoubt) {
+    if ((await branch.finish('abort')).kind !== 'done') await branch.handOver()
+    return
+  }
   await branch.rollBackUnprepared()
-  if (mayEscape) await branch.examineRollback()
+  if (mayRevealEscape(branch)) await branch.examineRollback()
 }
 
 function notAwaited(unawaited: Unawaited): Error {

@@ -1,8 +1,10 @@
-import { type BranchId, type ClusterId, InvalidOptionsError, type Txid } from '../../base/index.ts'
+import { type BranchId, InvalidOptionsError, option, slotOf, type Txid } from '../../base/index.ts'
 import { atPlace, type BranchEscapedError, callSite } from '../../databases/sql/index.ts'
 import {
   BRANCH_HEADER,
+  type Callers,
   type CallReport,
+  type CallState,
   ESCAPES_HEADER,
   FAILED_STATUS,
   formatCallTicket,
@@ -12,7 +14,12 @@ import {
   REPORT_HEADER,
   type ReportedBranch,
 } from '../../protocol/index.ts'
-import { TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from '../errors.ts'
+import {
+  TooManyBranchesError,
+  TransactionAbortedError,
+  type TransactionAbortReason,
+  TransactionEndedError,
+} from '../errors.ts'
 import { notAwaited } from '../not-awaited.ts'
 import { mayRunAgain } from '../retryable.ts'
 import type { BranchNumbers } from './branch-numbers.ts'
@@ -28,6 +35,11 @@ export interface CallOptions {
   readonly optional?: boolean
   /** How many branches the service, and the services that it calls, may need: 1 to 64. Default: a quarter of the free ones, at most 8. */
   readonly branches?: number
+  /**
+   * Promises that the call neither reads nor changes what earlier calls have written. It could not see that, so by default a service in
+   * which the transaction has written refuses it.
+   */
+  readonly independent?: boolean
 }
 
 /** One call to a service that joins the transaction, over any transport. */
@@ -51,9 +63,13 @@ export interface CallingTransaction {
   /** False when the transaction has ended or can only abort. */
   readonly isOpen: boolean
   readonly abortCause?: Error | undefined
-  ticketCluster(): ClusterId | Promise<ClusterId>
-  /** Adds branches that a service reported. */
-  accept(branches: readonly ReportedBranch[]): void
+  readonly ageMs: number
+  readonly expiresMs: number
+  readonly secret: string | undefined
+  readonly written: readonly string[]
+  callers(): Promise<Callers>
+  obstacleOf(service: string): Error | undefined
+  accept(branches: readonly ReportedBranch[]): boolean
   abortWith(error: Error): void
   /** Aborts the transaction because its time is over. */
   expire(): void
@@ -62,7 +78,25 @@ export interface CallingTransaction {
 interface OpenCall {
   readonly numbers: readonly BranchId[]
   readonly optional: boolean
+  /** For messages. */
+  readonly name: string
+  /** The transaction's age when it began. */
+  readonly sinceMs: number
 }
+
+/** The abort of a call that a service has stopped, whatever its handler responded. */
+const STOPPED: Partial<Record<CallState, { reason: TransactionAbortReason; retryable: boolean }>> = {
+  transient: { reason: 'callFailed', retryable: true },
+  permanent: { reason: 'callFailed', retryable: false },
+  transientVote: { reason: 'unreachable', retryable: true },
+  permanentVote: { reason: 'votedAbort', retryable: false },
+}
+
+const checkOptions = option.object({
+  optional: option.withDefault(option.flag, false),
+  branches: option.optional(option.whole(1, 64)),
+  independent: option.withDefault(option.flag, false),
+} satisfies option.ChecksOf<CallOptions>)
 
 /** Keeps a call's number short, because a ticket has room for only seven digits. */
 const CALLS_MAX = 1_000_000
@@ -74,7 +108,7 @@ const CALLS_MAX = 1_000_000
  * 1. Each call has its own number and its own branch numbers. Only its own report adds branches, and only once.
  * 2. A call that failed or brought no report aborts the transaction, unless it is optional. An error status is a failure, whatever
  *    the report says, because the application may repeat the call.
- * 3. The coordinators send PREPARE only to branches that a report named, so no other branch can commit.
+ * 3. The decision lists only the branches of accepted reports, so no other branch can commit.
  * 4. A success without a report is not retryable: the handler has probably run outside the transaction, and a retry would repeat its work.
  *    That also holds if a called service has received such a response, or if the call is optional.
  */
@@ -91,18 +125,29 @@ export class OutgoingCalls {
   #hasUnreportedCall = false
   /** The call that aborted the transaction. */
   #abortedBy: number | undefined
+  #hasStrays = false
+  /** The report that aborted the transaction, if it has one of the states in `STOPPED`. */
+  #stopped: { readonly report: CallReport; readonly error: TransactionAbortedError } | undefined
 
   constructor(tx: CallingTransaction, numbers: BranchNumbers) {
     this.#tx = tx
     this.#numbers = numbers
   }
 
-  /**
-   * Whether a service may have joined without a report, even behind a successful call. Such a service learns of an abort only when it asks
-   * the coordinators.
-   */
-  get mayBeJoined(): boolean {
-    return this.#count > 0
+  /** Whether a call, here or further down, may have left branches that no accepted report names. */
+  get mayHaveStrays(): boolean {
+    return this.#hasStrays || this.#open.size > 0
+  }
+
+  /** A joined call passes it on to its own caller. */
+  get stoppedBy(): CallReport | undefined {
+    return this.#stopped?.report
+  }
+
+  /** How long the oldest open call has been running. */
+  get longestMs(): number | undefined {
+    const [oldest] = this.#open.values()
+    return oldest && this.#tx.ageMs - oldest.sinceMs
   }
 
   /** See invariant 4. */
@@ -154,7 +199,7 @@ export class OutgoingCalls {
 
   async #call<T>(send: SendCall<T>, options: CallOptions): Promise<T> {
     if (typeof send !== 'function') throw new InvalidOptionsError('send', 'a function that sends the request', send)
-    const { call, headers } = await this.#begin(options)
+    const { call, name, headers } = await this.#begin(options)
     const { signal } = this.#enderOf(call)
     const reports: CallReport[] = []
     const report = (carried: Carried): void => {
@@ -168,7 +213,8 @@ export class OutgoingCalls {
       const own = reports.at(-1)
       // The application sees a failure and may repeat the call, so its work must not commit even if the service has joined.
       if (own === undefined) this.#failed(call, 'got no answer', true, error)
-      else this.#take({ ...own, state: 'failed' }, undefined)
+      else this.#take(own.state === 'joined' ? { ...own, state: 'failed' } : own, undefined)
+      this.#throwIfStopped(call)
       throw error
     }
     const own = reports.pop()
@@ -176,12 +222,14 @@ export class OutgoingCalls {
     if (reports.some(({ state }) => state === 'joined')) {
       const what = 'got another report after a success; a ticket is for one request, so use one tx.call() for each'
       this.#failed(call, what, false, undefined)
-      throw this.#aborted(`call ${call} ${what}`, false, undefined)
+      throw this.#aborted(`${name} ${what}`, false, undefined)
     }
-    const what = own === undefined ? 'brought no report; pass the report of joins.run() to report()' : 'failed'
-    if (own === undefined) this.#unreported(call, what, false)
-    else if (this.#take(own, undefined)) return value
-    throw this.#aborted(`call ${call} ${what}`, own !== undefined, undefined)
+    if (own !== undefined && this.#take(own, undefined)) return value
+    this.#throwIfStopped(call)
+    if (own !== undefined) throw this.#aborted(`${name} ${failureOf(own, undefined)}`, isTransient(own), undefined)
+    const what = 'brought no report; pass the report of joins.run() to report()'
+    this.#unreported(call, what, false)
+    throw this.#aborted(`${name} ${what}`, false, undefined)
   }
 
   async #fetch(input: string | URL | Request, init: RequestInit, options: CallOptions): Promise<Response> {
@@ -192,9 +240,9 @@ export class OutgoingCalls {
         'follow',
       )
     }
-    const { call, headers: own } = await this.#begin(options)
+    const { call, name, headers: own } = await this.#begin(options, targetOf(input, init))
     const headers = new Headers(init.headers ?? (input instanceof Request ? input.headers : undefined))
-    for (const [name, value] of Object.entries(own)) headers.set(name, value)
+    headers.set(BRANCH_HEADER, own[BRANCH_HEADER]!)
     const given = init.signal ?? (input instanceof Request ? input.signal : undefined)
     const ender = this.#enderOf(call)
     const signal = given ? AbortSignal.any([ender.signal, given]) : ender.signal
@@ -209,16 +257,18 @@ export class OutgoingCalls {
     const report = this.#read(answer.headers)
     const { status } = answer
     const isReported = report?.call === call
-    const unreported = `was answered with status ${status} and without a report`
+    const unreported = `was answered with status ${status} and without a report, so its service has not joined`
     const hasJoined = isReported
       ? this.#take(report, status)
       : this.#unreported(call, unreported, status >= FAILED_STATUS)
+    if (this.#stopped?.report.call === call) ender.abort()
+    this.#throwIfStopped(call)
     // Only the response tells the application that an optional call has failed.
     const isMisleading = !hasJoined && options.optional === true && status < FAILED_STATUS
     if (!isMisleading) return answer
     ender.abort()
-    if (!isReported) throw this.#aborted(`call ${call} ${unreported}, so its outcome is unknown`, false, undefined)
-    return new Response(rolledBackDespite(call, status), { status: 502, statusText: 'Rolled Back' })
+    if (!isReported) throw this.#aborted(`${name} ${unreported}, and its outcome is unknown`, false, undefined)
+    return new Response(`${name} ${failureOf(report, status)}`, { status: 502, statusText: 'Rolled Back' })
   }
 
   /** See `Transaction.joined`. */
@@ -236,8 +286,11 @@ export class OutgoingCalls {
     }
     // If the transaction has already failed, this error would hide the cause.
     const wasOpen = this.#tx.isOpen
-    if (!this.#take(report, status) && wasOpen && status !== undefined && status < FAILED_STATUS)
-      throw this.#aborted(rolledBackDespite(report.call, status), false, undefined)
+    const { name } = this.#open.get(report.call)!
+    if (this.#take(report, status) || !wasOpen) return
+    this.#throwIfStopped(report.call)
+    if (status !== undefined && status < FAILED_STATUS)
+      throw this.#aborted(`${name} ${failureOf(report, status)}`, false, undefined)
   }
 
   /** Returns an error if a call that is not optional has no report yet, because the transaction must not commit then. */
@@ -245,10 +298,10 @@ export class OutgoingCalls {
     for (const site of this.#fetches) {
       return notAwaited(this.#tx.txid, { kind: 'calling', participant: undefined, place: atPlace(site) })
     }
-    for (const [call, { optional }] of this.#open) {
+    for (const { name, optional } of this.#open.values()) {
       if (optional) continue
       return this.#aborted(
-        `the outcome of call ${call} is unknown; hand each answer's headers to tx.joined`,
+        `the outcome of ${name} is unknown; hand each answer's headers to tx.joined`,
         true,
         undefined,
       )
@@ -256,23 +309,32 @@ export class OutgoingCalls {
     return undefined
   }
 
-  async #begin({
-    optional = false,
-    branches,
-  }: CallOptions): Promise<{ call: number; headers: Record<string, string> }> {
-    if (branches !== undefined && !(Number.isInteger(branches) && branches >= 1 && branches <= 64)) {
-      throw new InvalidOptionsError('branches', 'a whole number from 1 to 64', branches)
-    }
-    const cluster = await this.#tx.ticketCluster()
-    const { txid, remainingMs: timeoutMs } = this.#tx
+  async #begin(options: CallOptions, target?: string) {
+    const { optional, branches, independent } = checkOptions(options)
+    const { secret } = this.#tx
+    if (secret === undefined)
+      throw new InvalidOptionsError(
+        'secret',
+        'given to this Concordat and to joining() in the services that it calls',
+        secret,
+      )
+    const { cluster, recovery } = await this.#tx.callers()
+    const { txid, remainingMs: timeoutMs, expiresMs, ageMs: sinceMs } = this.#tx
     if (!this.#tx.isOpen) throw new TransactionEndedError(txid, this.#tx.abortCause)
     const numbers = this.#count < CALLS_MAX ? this.#numbers.share(branches) : undefined
     if (numbers === undefined) throw this.#tooMany()
     const call = this.#count++
-    this.#open.set(call, { numbers, optional })
-    const ticket = formatCallTicket({ cluster, txid, call, numbers, timeoutMs })
+    const name = target === undefined ? `call ${call}` : `call ${call} (${target})`
+    this.#open.set(call, { numbers, optional, name, sinceMs })
+    const written = independent ? [] : this.#tx.written
+    const ticket = formatCallTicket({ cluster, recovery, txid, call, numbers, timeoutMs, expiresMs, written }, secret)
     this.#exchanged.add(ticket)
-    return { call, headers: { [BRANCH_HEADER]: ticket } }
+    return { call, name, headers: { [BRANCH_HEADER]: ticket } }
+  }
+
+  /** The response would hide the cause: an application takes a failure for the handler's answer, such as "sold out". */
+  #throwIfStopped(call: number): void {
+    if (this.#stopped?.report.call === call) throw this.#tx.abortCause ?? this.#stopped.error
   }
 
   /**
@@ -312,21 +374,30 @@ export class OutgoingCalls {
   /** @returns whether the call has become a part of the transaction */
   #take(report: CallReport, status: number | undefined): boolean {
     const open = this.#open.get(report.call)
-    const used = new Set(report.branches.map(({ branch }) => branch))
+    const used = new Set(report.branches.map(({ branch }) => slotOf(branch)))
     const isItsOwn = open !== undefined && used.size === report.branches.length && isSubset(used, open.numbers)
     if (!isItsOwn) return this.#failed(report.call, 'was answered with branches that are not its own', true, undefined)
     const isJoined = report.state === 'joined' && (status === undefined || status < FAILED_STATUS)
     // An answer that comes after the callback has ended has no effect.
     if (!this.#tx.isOpen && isJoined) return false
-    // The coordinators send the abort to branches that a failed call reported. If the call was optional, the service asks them instead.
-    if (isJoined || !open.optional) this.#tx.accept(report.branches)
-    if (!isJoined) {
-      const isRetryable = status === undefined || status >= 500
-      return this.#failed(report.call, failureOf(status), isRetryable, undefined)
-    }
+    // The abort reaches the branches of a failed call. Those of an optional one are strays.
+    const isAccepted = (isJoined || !open.optional) && this.#tx.accept(report.branches)
+    this.#hasStrays ||= report.hasStrays === true || (!isAccepted && used.size > 0)
+    if (!isJoined) return this.#rolledBack(report, status, open)
+    if (!isAccepted) return this.#failed(report.call, 'has branches that this application cannot end', false, undefined)
     this.#open.delete(report.call)
     this.#numbers.giveBack(open.numbers.filter((number) => !used.has(number)))
     return true
+  }
+
+  #rolledBack(report: CallReport, status: number | undefined, { name, optional }: OpenCall): false {
+    const stopped = STOPPED[report.state]
+    const cause = this.#tx.obstacleOf(report.service)
+    const advice = stopped === undefined && isClientError(status) ? OPTIONAL_ADVICE : ''
+    const what = `${name} ${failureOf(report, status)}${cause ? ` (${cause.message})` : ''}${advice}`
+    const error = this.#aborted(what, isTransient(report, status), cause, stopped?.reason, report.service)
+    if (stopped !== undefined && !optional && this.#tx.isOpen) this.#stopped = { report, error }
+    return this.#close(report.call, error)
   }
 
   #unreported(call: number, what: string, retryable: boolean): false {
@@ -334,8 +405,14 @@ export class OutgoingCalls {
     return this.#failed(call, what, retryable, undefined)
   }
 
-  /** Aborts the transaction, unless the call is optional. The call's branch numbers stay taken: a service may still hold such branches. */
+  /** The call has ended without a report that names its branches. */
   #failed(call: number, what: string, retryable: boolean, cause: unknown): false {
+    this.#hasStrays = true
+    return this.#close(call, this.#aborted(`${this.#open.get(call)?.name ?? `call ${call}`} ${what}`, retryable, cause))
+  }
+
+  /** Aborts the transaction, unless the call is optional. The call's slots stay taken: a service may still hold such branches. */
+  #close(call: number, error: Error): false {
     const open = this.#open.get(call)
     this.#open.delete(call)
     this.#abortIfEscaped(call, this.escapes.rollBack(call))
@@ -343,15 +420,21 @@ export class OutgoingCalls {
     this.#abortedBy ??= call
     // The service has the same deadline as this transaction, and may notice it a moment earlier.
     if (this.#tx.remainingMs === 0) this.#tx.expire()
-    this.#tx.abortWith(this.#aborted(`call ${call} ${what}`, retryable, cause))
+    this.#tx.abortWith(error)
     return false
   }
 
-  #aborted(what: string, isTransient: boolean, cause: unknown): TransactionAbortedError {
+  #aborted(
+    what: string,
+    mayPass: boolean,
+    cause: unknown,
+    reason: TransactionAbortReason = 'callFailed',
+    participant?: string,
+  ): TransactionAbortedError {
     const { hasUnreportedCall } = this
-    const retryable = isTransient && !hasUnreportedCall
+    const retryable = mayPass && !hasUnreportedCall
     const { txid } = this.#tx
-    return new TransactionAbortedError(what, { txid, reason: 'callFailed', retryable, cause, hasUnreportedCall })
+    return new TransactionAbortedError(what, { txid, reason, participant, retryable, cause, hasUnreportedCall })
   }
 
   #tooMany(): TooManyBranchesError {
@@ -363,15 +446,28 @@ export class OutgoingCalls {
   }
 }
 
-function failureOf(status: number | undefined): string {
-  if (status === undefined) return 'failed'
-  return status < FAILED_STATUS
-    ? `was rolled back by its service despite the status ${status}`
-    : `failed with status ${status}`
+const OPTIONAL_ADVICE = ', which aborts the transaction unless the call has the option { optional: true }'
+
+/** Without the query and the login, which may hold secrets. */
+function targetOf(input: string | URL | Request, { method }: RequestInit): string {
+  const request = input instanceof Request ? input : undefined
+  const url = URL.parse(request?.url ?? String(input))
+  return `${method ?? request?.method ?? 'GET'} ${url === null ? 'an invalid URL' : url.origin + url.pathname}`
 }
 
-function rolledBackDespite(call: number, status: number): string {
-  return `call ${call} is rolled back despite its status ${status}; its handler may have caught a failed statement, or not awaited one`
+function failureOf({ service, state, why }: CallReport, status: number | undefined): string {
+  if (STOPPED[state] !== undefined) return `failed in "${service}": ${why}`
+  if (status !== undefined && status < FAILED_STATUS)
+    return `was rolled back in "${service}" despite its status ${status}${why ? `: ${why}` : ''}`
+  return `failed in "${service}"${status === undefined ? '' : ` with status ${status}`}${why ? `: ${why}` : ''}`
+}
+
+function isTransient({ state }: CallReport, status?: number): boolean {
+  return STOPPED[state]?.retryable ?? (status === undefined || status >= 500)
+}
+
+function isClientError(status = 0): boolean {
+  return status >= FAILED_STATUS && status < 500
 }
 
 function isSubset(some: ReadonlySet<BranchId>, all: readonly BranchId[]): boolean {

@@ -1,6 +1,6 @@
 import type { Gid } from '../../base/index.ts'
 import { BranchEscapedError, INCOMPLETE_ROLLBACK } from '../../databases/sql/index.ts'
-import { type CallReport, type ReportedEscape, resourceOfJoined } from '../../protocol/index.ts'
+import type { CallReport, ReportedEscape } from '../../protocol/index.ts'
 
 /**
  * P10: the escapes that called services have reported. A service rolls a successful call back only after its response, so it reports in
@@ -9,7 +9,6 @@ import { type CallReport, type ReportedEscape, resourceOfJoined } from '../../pr
 export class ServiceEscapes {
   readonly #actual = new Map<Gid, BranchEscapedError>()
   readonly #onAbort = new Map<Gid, ReportedEscape & { readonly call: number }>()
-  readonly #covered = new Set<string | undefined>()
   /** Whether no call will commit, not even one whose report is still to come. */
   #isRolledBack = false
 
@@ -21,14 +20,8 @@ export class ServiceEscapes {
     return [...this.#onAbort.values()]
   }
 
-  /** Whether a call that used this database has named its escapes in its response. */
-  isCovered(database: string): boolean {
-    return this.#covered.has(database)
-  }
-
   /** @returns the error of an escape that is a fact already */
-  add({ call, branches }: CallReport, reported: ReportedEscape): BranchEscapedError | undefined {
-    for (const { participant } of branches) this.#covered.add(resourceOfJoined(participant))
+  add({ call }: CallReport, reported: ReportedEscape): BranchEscapedError | undefined {
     if (!reported.isOnAbort || this.#isRolledBack) return this.addActual(reported)
     this.#onAbort.set(reported.gid, { ...reported, call })
     return undefined

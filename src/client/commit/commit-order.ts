@@ -8,7 +8,7 @@ import type { Transaction } from '../transaction.ts'
 
 /**
  * For messages: lets `resource` commit after all other databases of the transaction, and then calls `listener`. If the application dies
- * between decision and commit, the coordinators end the branches in any order. In a service that joined a transaction it does nothing.
+ * between decision and commit, the coordinators end the branches in any order. A service that has joined does not learn of the commit.
  */
 export function commitLast(tx: Transaction, resource: Resource<unknown>, listener: () => void): void {
   if (tx instanceof ActiveTransaction) tx.commitLast(resource, listener)
@@ -22,12 +22,14 @@ export function isJoined(tx: Transaction): boolean {
 /**
  * Runs `hook` between the callback's end and PREPARE, if the transaction has a branch besides that of `resource`. The hook may use a session
  * that was enlisted before. A service that joined the transaction doesn't know the other branches, so there it runs at once.
+ * Without a fleet it does not run there: the service has no one to ask, and relies on its caller to commit such a branch last.
  */
 export async function beforePrepare(
   tx: Transaction,
   resource: Resource<unknown>,
   hook: () => Promise<void>,
 ): Promise<void> {
+  if (tx instanceof ActiveTransaction && tx.isJoinedWithoutFleet) return
   if (!(tx instanceof ActiveTransaction) || tx.isJoined) return hook()
   await tx.enlist(resource)
   tx.prepareHooks.push(hook)

@@ -34,7 +34,7 @@ export interface CommitterParts {
  * `LogCommitter` asks coordinators, and `DatabaseCommitter` commits a branch in the deciding database.
  *
  * A transaction with a single database or key-value store needs no record: it is committed when that participant has committed, and only
- * that participant knows. If it has called a service, the client records the outcome afterwards.
+ * that participant knows.
  */
 export abstract class Committer {
   protected readonly parts: CommitterParts
@@ -75,10 +75,11 @@ export abstract class Committer {
     const [only, second] = tx.branches
     if (only === undefined) {
       tx.startDecision()
-      return Promise.resolve(this.reportToServices(tx, 'commit'))
+      return Promise.resolve(this.reportToServices(tx))
     }
     const { tracing } = this.parts
-    if (second === undefined && hasSession(only))
+    // A stray of a call makes recovery presume an abort, unless the commit has a record.
+    if (second === undefined && hasSession(only) && tx.calls === undefined)
       return tracing.step('commit', tx.txid, only.record.participant, () => this.commitOnePhase(tx, only))
     refuseUnpreparable(tx)
     this.#warnOfIsolation(tx)
@@ -125,13 +126,13 @@ export abstract class Committer {
   /** False if this application never prepares a branch. Then it leaves no record that would explain a stored txid. */
   protected abstract readonly mayPrepare: boolean
 
-  /** Call it after a decision without a record. Only coordinators have services. */
-  protected reportToServices(_tx: ActiveTransaction, _decision: Decision): void {}
+  /** Call it after a commit without a record, which only coordinators need to learn of. */
+  protected reportToServices(_tx: ActiveTransaction): void {}
 
   /** Returns undefined while the cluster is unknown, because no branch can be open then. */
   protected branchesOf({ txid, issuer, decider, branches, calls }: ActiveTransaction): TransactionBranches | undefined {
     const clusterId = decider?.cluster ?? this.parts.clusterId()
-    return clusterId && { clusterId, txid, issuer, branches, mayBeJoined: calls?.mayBeJoined === true }
+    return clusterId && { clusterId, txid, issuer, branches, mayHaveStrays: calls?.mayHaveStrays === true }
   }
 
   async #runPrepareHooks(tx: ActiveTransaction): Promise<void> {
@@ -152,15 +153,9 @@ export abstract class Committer {
     tx.startDecision()
     hit('client.one-phase.before', txid)
     const end = await branch.commitOnePhase(waitMs, this.parts.clock)
-    if (end.kind === 'committed') {
-      hit('client.one-phase.answered', txid)
-      return this.reportToServices(tx, 'commit')
-    }
+    if (end.kind === 'committed') return hit('client.one-phase.answered', txid)
     const { cause } = end
-    if (end.kind === 'aborted') {
-      this.reportToServices(tx, 'abort')
-      throw votedAbort(txid, participant, cause)
-    }
+    if (end.kind === 'aborted') throw votedAbort(txid, participant, cause)
     this.parts.outcomes.remember(txid, { kind: 'onePhase', evidence: end.evidence })
     const what = `"${participant}", its only ${kind === 'kv' ? 'participant' : 'database'}, did not answer to COMMIT (${toError(cause).message})`
     throw new OutcomeUnknownError(txid, what, { cause, participant })

@@ -1,11 +1,17 @@
-import { assert, hit } from '../../base/index.ts'
+import { assert, hit, isExecution, toError } from '../../base/index.ts'
+import { ESCAPED, RETRYABLE, withEscapeMark } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
-import { databasesIn, hasEnded } from '../branches/branch.ts'
+import { type Branch, databasesIn, hasEnded, remotesIn } from '../branches/branch.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
 import { DecidingBranch } from '../deciding-database/deciding-branch.ts'
 import type { DecisionClient } from '../deciding-database/decision-client.ts'
-import { OutcomeUnknownError } from '../errors.ts'
+import { backoffMs } from '../defaults.ts'
+import { OutcomeUnknownError, TransactionAbortedError } from '../errors.ts'
+import { pause } from '../pause.ts'
+import { mayRunAgain } from '../retryable.ts'
+import { votedAbort } from './abort-errors.ts'
 import { Committer, type CommitterParts } from './committer.ts'
+import { noteVotedEscape } from './escapes.ts'
 
 /** The other databases prepare, and the deciding branch inserts the commit row. **Its COMMIT commits the transaction.** */
 export class DatabaseCommitter extends Committer {
@@ -21,6 +27,10 @@ export class DatabaseCommitter extends Committer {
   protected async commitInTwoPhases(tx: ActiveTransaction): Promise<void> {
     const { tracing, decisionTimeoutMs } = this.parts
     const { txid } = tx
+    this.#rollBackStrays(tx)
+    const enlisted = tx.branches.filter((each) => each.record.kind === 'service' && !isExecution(each.record.branch))
+    // Before the row, which must not list a branch that votes read-only.
+    if (enlisted.length > 0) await tx.unlessAborted(Promise.all(enlisted.map((each) => this.#prepareService(tx, each))))
     const deciding = await DecidingBranch.open(tx, this.#client, decisionTimeoutMs)
     const last = deciding?.branch ?? DecidingBranch.find(tx)
     hit('client.prepare.before', txid)
@@ -49,6 +59,45 @@ export class DatabaseCommitter extends Committer {
     await this.finish(tx, decision)
     if (!others.every(hasEnded)) this.parts.finisher.informRecovery(tx.chooseDecider().cluster, txid, decision)
     if (failure !== undefined) throw failure
+  }
+
+  override rollBack(tx: ActiveTransaction): Promise<void> {
+    if (!tx.isDeciding) this.#rollBackStrays(tx)
+    return super.rollBack(tx)
+  }
+
+  #rollBackStrays({ txid, branches, calls }: ActiveTransaction): void {
+    if (calls?.mayHaveStrays !== true) return
+    const accepted = branches.map(({ record }) => record.branch)
+    this.parts.background.track(this.#client.services.rollBackStrays(txid, accepted))
+  }
+
+  /** Asks a service with its own commit logic for its vote, until it answers or the transaction aborts. */
+  async #prepareService(tx: ActiveTransaction, branch: Branch): Promise<void> {
+    const { tracing, clock } = this.parts
+    const [remote] = remotesIn([branch])
+    assert(remote !== undefined, 'the branch of a service is open')
+    const { participant, evidence: proof } = branch.record
+    // A rollback ends the branch.
+    for (let attempt = 1; remote.isInDoubt; attempt++) {
+      const asking = tracing.step('prepare', tx.txid, participant, () => remote.vote(proof, tx.remainingMs))
+      const cast = await asking.catch(toError)
+      if (cast instanceof Error) {
+        if (!mayRunAgain(cast) || tx.remainingMs === 0 || tx.signal.aborted)
+          throw votedAbort(tx.txid, participant, cast)
+        await pause(clock, backoffMs(attempt, 0), tx.signal)
+        continue
+      }
+      if (cast.vote !== 'abort') return
+      if (cast.evidence === ESCAPED) await noteVotedEscape(tx, withEscapeMark(participant))
+      const reason = cast.evidence === RETRYABLE ? 'unreachable' : 'votedAbort'
+      throw new TransactionAbortedError(`"${participant}" voted to abort`, {
+        txid: tx.txid,
+        reason,
+        participant,
+        retryable: cast.evidence === RETRYABLE,
+      })
+    }
   }
 
   /** At most `last` has written, so its commit decides for the branches that hold. */

@@ -1,6 +1,6 @@
 import { type Logger, logError, makeGid, type Txid } from '../../base/index.ts'
 import { BranchEscapedError } from '../../databases/sql/index.ts'
-import { resourceOfJoined, withoutEscapeMark } from '../../protocol/index.ts'
+import { withoutEscapeMark } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
@@ -46,22 +46,10 @@ export function escapesOf({ branches, calls }: ActiveTransaction): readonly Bran
 export async function noteVotedEscape(tx: ActiveTransaction, marked = ''): Promise<string | undefined> {
   const voter = withoutEscapeMark(marked)
   if (voter === marked) return undefined
-  const isJoined = resourceOfJoined(voter) !== undefined
-  // Every branch of a joined call votes so, and the outcome omits the voter's process. Only the call's response names the database,
-  // and without it any joined one may be affected.
-  const isSuspect = (participant: string): boolean => {
-    const database = resourceOfJoined(participant)
-    return isJoined ? database !== undefined && !tx.calls?.escapes.isCovered(database) : participant === voter
-  }
-  if (!isSuspect(voter)) return voter
   const cluster = await tx.cluster()
   for (const { branch, kind, participant } of tx.branches.map(({ record }) => record)) {
-    if (kind === 'service' && isSuspect(participant))
-      tx.addServiceEscape({
-        gid: makeGid(cluster, tx.txid, branch),
-        resource: resourceOfJoined(participant) ?? participant,
-        isOnAbort: false,
-      })
+    if (kind === 'service' && participant === voter)
+      tx.addServiceEscape({ gid: makeGid(cluster, tx.txid, branch), resource: participant, isOnAbort: false })
   }
   return voter
 }

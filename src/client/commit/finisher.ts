@@ -1,9 +1,10 @@
 import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../../base/index.ts'
-import type { CoordinatorClient, Decision } from '../../protocol/index.ts'
+import type { CommitStage, CoordinatorClient, Decision } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
-import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
-import { type CommitStage, DatabaseBranch, type Finished } from '../branches/database-branch.ts'
+import { type Branch, databasesIn, hasEnded, hasSession, remotesIn } from '../branches/branch.ts'
+import { DatabaseBranch, type Finished } from '../branches/database-branch.ts'
 import type { DecisionClient } from '../deciding-database/decision-client.ts'
+import type { RemoteBranch } from '../deciding-database/services/remote-branch.ts'
 import { DEFAULTS } from '../defaults.ts'
 import type { Issuer } from '../issuer.ts'
 import { recordOf } from './tenant-branches.ts'
@@ -13,8 +14,8 @@ export interface TransactionBranches {
   readonly clusterId: ClusterId
   readonly txid: Txid
   readonly branches: readonly Branch[]
-  /** Whether a called service may have joined without a report. Such a service asks the coordinators for the outcome. */
-  readonly mayBeJoined: boolean
+  /** See `OutgoingCalls.mayHaveStrays`. */
+  readonly mayHaveStrays: boolean
   /** Claims the txid; undefined if that is not needed. */
   readonly issuer: Issuer | undefined
 }
@@ -27,6 +28,9 @@ export interface FinisherParts {
   readonly clock: Clock
   readonly logger: Logger
 }
+
+/** A branch that this process ends. */
+type OwnBranch = DatabaseBranch | RemoteBranch
 
 /** `giveUp`: another attempt would not help, so the client leaves the branch to the coordinators' resolver. */
 type Attempt = 'done' | 'retry' | 'giveUp'
@@ -49,17 +53,20 @@ export class Finisher {
 
   /**
    * Phase two: sends COMMIT PREPARED or ROLLBACK PREPARED to every database. Resolves when each has committed, so that the caller can read
-   * its own writes, or was tried once for a rollback, or after 5 s. Never rejects. The coordinators send the decision to services and key-value stores.
+   * its own writes, or was tried once for a rollback, or after 5 s. Never rejects. Coordinators, if there are any, send the decision to services and key-value stores.
    */
   async finish({ txid, branches }: Pick<TransactionBranches, 'txid' | 'branches'>, decision: Decision): Promise<void> {
-    const open = databasesIn(branches).filter(({ isInDoubt, isHolding }) => isInDoubt || isHolding)
+    const open = [
+      ...databasesIn(branches).filter(({ isInDoubt, isHolding }) => isInDoubt || isHolding),
+      ...remotesIn(branches),
+    ]
     if (open.length === 0) return
     const retries: Promise<unknown>[] = []
     // Branches that end while the caller waits share one ACK. A later one sends its own.
-    const ended: DatabaseBranch[] = []
+    const ended: OwnBranch[] = []
     let isCallerWaiting = true
-    const end = async (branch: DatabaseBranch): Promise<void> => {
-      if (!branch.isInDoubt) return await this.#release(txid, branch, decision)
+    const end = async (branch: OwnBranch): Promise<void> => {
+      if (branch instanceof DatabaseBranch && !branch.isInDoubt) return await this.#release(txid, branch, decision)
       hit('client.branch.before-settle', txid)
       const result = this.#judge(txid, branch, decision, await branch.finish(decision))
       if (result === 'retry') retries.push(this.#retry(txid, branch, decision))
@@ -88,21 +95,22 @@ export class Finisher {
   async rollBack(tx: TransactionBranches): Promise<void> {
     const { txid, branches } = tx
     hit('client.rollback.before', txid)
-    const all = Promise.all(
-      branches
+    const all = Promise.all([
+      ...branches
         .filter(hasSession)
         .map((branch) =>
           branch instanceof DatabaseBranch && branch.isInDoubt
             ? this.#attempt(txid, branch, 'abort')
             : branch.rollBackUnprepared(),
         ),
-    )
+      ...remotesIn(branches).map((branch) => this.#attempt(txid, branch, 'abort')),
+    ])
     this.#parts.background.track(all)
     await waitAtMost(this.#parts.clock, DEFAULTS.finishWaitMs, all)
     hit('client.rollback.after', txid)
     const left = branches.filter((branch) => !hasEnded(branch))
-    if (left.length > 0 || tx.mayBeJoined) this.reportAbort(tx, left)
-    for (const branch of inDoubt(left)) this.#retry(txid, branch, 'abort')
+    if (left.length > 0 || tx.mayHaveStrays) this.reportAbort(tx, left)
+    for (const branch of [...inDoubt(left), ...remotesIn(left)]) this.#retry(txid, branch, 'abort')
   }
 
   /**
@@ -147,11 +155,11 @@ export class Finisher {
    */
   async #inStages(
     txid: Txid,
-    branches: readonly DatabaseBranch[],
-    end: (branch: DatabaseBranch) => Promise<void>,
+    branches: readonly OwnBranch[],
+    end: (branch: OwnBranch) => Promise<void>,
     retries: readonly Promise<unknown>[],
   ): Promise<unknown> {
-    const inStage = (stage: CommitStage): DatabaseBranch[] => branches.filter((each) => each.commitStage === stage)
+    const inStage = (stage: CommitStage): OwnBranch[] => branches.filter((each) => each.commitStage === stage)
     const attempts: Promise<void>[] = []
     for (const next of WRITING_STAGES.map(inStage)) {
       if (next.length > 0 && attempts.length > 0)
@@ -176,15 +184,16 @@ export class Finisher {
     await branch.rollBackUnprepared()
   }
 
-  #warnOfEarlyRelease(txid: Txid, guards: readonly DatabaseBranch[], err?: Error): void {
-    for (const { resource, seemsReader } of guards) {
+  #warnOfEarlyRelease(txid: Txid, guards: readonly OwnBranch[], err?: Error): void {
+    for (const guard of guards) {
+      const [resource, seemsReader] = [guard.record.participant, guard instanceof DatabaseBranch && guard.seemsReader]
       const what = seemsReader ? 'may have lost the locks and notifications of its functions' : 'lost its locks'
-      const message = `"${resource.name}" ${what} before the other databases of transaction ${txid} were known to have committed`
-      warn(this.#parts.logger, { txid, resource: resource.name, err }, message)
+      const message = `"${resource}" ${what} before the other databases of transaction ${txid} were known to have committed`
+      warn(this.#parts.logger, { txid, resource, err }, message)
     }
   }
 
-  #acknowledge(txid: Txid, branches: readonly Branch[]): void {
+  #acknowledge(txid: Txid, branches: readonly OwnBranch[]): void {
     if (branches.length === 0 || this.#parts.coordinators === undefined) return
     // Sorted, so that a seed of the simulator always gives the same trace.
     const numbers = branches.map(({ record }) => record.branch).sort((a, b) => a - b)
@@ -220,7 +229,7 @@ export class Finisher {
     })
   }
 
-  #retry(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<unknown> {
+  #retry(txid: Txid, branch: OwnBranch, decision: Decision): Promise<unknown> {
     const what = { txid, resource: branch.record.participant, decision }
     const attempt = async (): Promise<boolean> => {
       const result = await this.#attempt(txid, branch, decision)
@@ -229,15 +238,15 @@ export class Finisher {
     }
     return this.#parts.background.repeat(what, attempt, {
       attemptsMax: ATTEMPTS_MAX,
-      onGivenUp: () => this.handOver([branch]),
+      onGivenUp: () => this.handOver(branch instanceof DatabaseBranch ? [branch] : []),
     })
   }
 
-  async #attempt(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<Attempt> {
+  async #attempt(txid: Txid, branch: OwnBranch, decision: Decision): Promise<Attempt> {
     return this.#judge(txid, branch, decision, await branch.finish(decision))
   }
 
-  #judge(txid: Txid, branch: DatabaseBranch, decision: Decision, finished: Finished): Attempt {
+  #judge(txid: Txid, branch: OwnBranch, decision: Decision, finished: Finished): Attempt {
     if (finished.kind === 'done') return 'done'
     if (finished.kind === 'busy') return 'retry'
     const what = { txid, resource: branch.record.participant, decision }
@@ -253,7 +262,7 @@ export class Finisher {
   }
 }
 
-function needsStages(branches: readonly DatabaseBranch[]): boolean {
+function needsStages(branches: readonly OwnBranch[]): boolean {
   const first = branches[0]?.commitStage
   return first === 'locks' || branches.some(({ commitStage }) => commitStage !== first)
 }

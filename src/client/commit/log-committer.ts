@@ -1,7 +1,6 @@
 import { assert, hit, type TraceContext, toError } from '../../base/index.ts'
 import {
   type CoordinatorClient,
-  type Decision,
   type Outcome,
   PLACEHOLDER_BRANCH,
   type Refusal,
@@ -71,12 +70,14 @@ export class LogCommitter extends Committer {
     tx.startDecision()
     const undecided = tx.branches.filter((branch) => !hasEnded(branch))
     // All branches only read, so there is nothing to decide. Some may still hold locks.
-    if (undecided.length === 0) return finisher.finish(tx, 'commit').then(() => this.reportToServices(tx, 'commit'))
+    if (undecided.length === 0) return finisher.finish(tx, 'commit').then(() => this.reportToServices(tx))
     const outcome = await tracing.step('decide', txid, undefined, (span) =>
       this.#requestDecision(tx, undecided, waitMs, contextOf(span)),
     )
     const failure = outcome.kind === 'aborted' ? await this.#explain(tx, outcome) : undefined
     await this.finish(tx, outcome.kind === 'committed' ? 'commit' : 'abort')
+    // A decided transaction ignores this request, except that the coordinators look for its strays.
+    if (tx.calls?.mayHaveStrays === true) finisher.reportAbort(this.branchesOf(tx)!, [])
     if (failure !== undefined) throw failure
   }
 
@@ -133,14 +134,10 @@ export class LogCommitter extends Committer {
     return decidedAbort(txid, cause === undefined ? outcome : { ...outcome, reason: 'votedAbort' }, cause)
   }
 
-  /**
-   * Services that have joined but are not part of the transaction ask the coordinators. Without a record they would keep their locks
-   * until the deadline, and then have the transaction presumed aborted.
-   */
-  protected override reportToServices(tx: ActiveTransaction, decision: Decision): void {
-    const all = tx.calls?.mayBeJoined === true ? this.branchesOf(tx) : undefined
+  /** Without a record, the strays of its calls would keep their locks for longer, and then have the transaction presumed aborted. */
+  protected override reportToServices(tx: ActiveTransaction): void {
+    const all = tx.calls?.mayHaveStrays === true ? this.branchesOf(tx) : undefined
     if (all === undefined) return
-    if (decision === 'abort') return this.parts.finisher.reportAbort(all, [])
     const { clusterId, txid } = all
     const timeoutMs = DEFAULTS.outcomeTimeoutMs
     const request = { clusterId, txid, timeoutMs, answerMs: timeoutMs, branches: [PLACEHOLDER_BRANCH] }

@@ -114,11 +114,13 @@ export class BranchResolver {
     if (verdict === 'undecided') return { reason: 'running' }
     if (verdict === 'foreign' || verdict === 'forgotten') return { reason: 'foreign' }
     if (verdict === 'otherHistory') return { reason: verdict }
-    const { kind } = await branch.end(verdict === 'committed' ? 'commit' : 'abort')
+    const isCommitted = verdict === 'committed' && (branch.isListed === undefined || (await branch.isListed()))
+    if (isCommitted === undefined) return { reason: 'running' }
+    const { kind } = await branch.end(isCommitted ? 'commit' : 'abort')
     // `busy`: MariaDB lets no other session end a branch while its own is connected.
     if (kind !== 'done') return kind === 'busy' ? { reason: 'running' } : undefined
-    this.ended[verdict === 'committed' ? 'committed' : 'rolledBack'] += 1
-    const details = { txid: branch.txid, resource: branch.resource, outcome: verdict }
+    this.ended[isCommitted ? 'committed' : 'rolledBack'] += 1
+    const details = { txid: branch.txid, resource: branch.resource, outcome: isCommitted ? 'committed' : 'aborted' }
     this.#parts.logger.info(details, 'ended a branch that its application had left prepared')
     return undefined
   }

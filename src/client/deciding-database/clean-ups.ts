@@ -1,6 +1,6 @@
 import { type ClusterId, waitAtMost } from '../../base/index.ts'
 import type { AnyResource } from '../../databases/sql/index.ts'
-import { Cleaner, type Unverified } from './cleaner.ts'
+import { type CleanedService, Cleaner, type Unverified } from './cleaner.ts'
 import { DamageSearch } from './damage-search.ts'
 import type { Decider } from './decider.ts'
 import type { DecidingParts } from './options.ts'
@@ -8,18 +8,22 @@ import { type Failure, failedAgain, type Obstacle, obstacleOf } from './problems
 import { SCANS } from './scan-schedule.ts'
 import { SILENT_MS } from './server-scanner.ts'
 import type { Servers } from './servers.ts'
+import type { RemoteService } from './services/remote-service.ts'
+import type { Services } from './services/services.ts'
 
 const CLEAN_UP_MS = 60_000
 /** The time that replicas with other `resources` get to delete an expired row, before it is reported. */
 const OVERDUE_MS_MAX = 600_000
 
 export interface CleanUpsParts extends DecidingParts {
-  readonly decider: Pick<Decider, 'database' | 'store' | 'cluster' | 'single' | 'named'>
+  readonly decider: Decider
   /** The clusters whose witness rows it deletes. */
   readonly clusters: readonly ClusterId[]
   readonly servers: Servers
   /** The databases that answer. The rows of the others are kept. */
   readonly answering: () => readonly AnyResource<unknown>[]
+  readonly services: Services
+  readonly answeringServices: () => readonly RemoteService[]
   readonly isClosed: () => boolean
   /** Called before the evidence of damaged transactions is deleted. */
   readonly onDamage: () => void
@@ -108,6 +112,7 @@ export class CleanUps {
       ...this.#parts,
       store,
       decisions: [decider.single, decider.named],
+      services: this.#parts.answeringServices().map((service) => this.#cleaned(service)),
       answering: () => answering().filter((each) => databases.includes(each)),
     })
     let witnesses: Promise<unknown> | undefined
@@ -138,6 +143,21 @@ export class CleanUps {
     return cleaner.deleted
   }
 
+  #cleaned(service: RemoteService): CleanedService {
+    const { services, decider, onDamage } = this.#parts
+    const { name } = service
+    const confirm: CleanedService['confirm'] = async (rows, forgetBeforeMs) => {
+      const { prepared, lost } = await services.confirm(service, decider, rows, forgetBeforeMs)
+      this.#witnessFailures.delete(name)
+      this.#damage.noteLost(name, lost)
+      if (lost.length > 0) onDamage()
+      return prepared
+    }
+    const list = (): ReturnType<Services['list']> =>
+      Promise.resolve(decider.identify()).then(() => services.list(service))
+    return { name, confirm, list }
+  }
+
   get #overdue(): readonly Unverified[] {
     const { keepMs } = this.#parts.settings
     const overdueMs = keepMs + Math.min(keepMs, OVERDUE_MS_MAX)
@@ -164,7 +184,7 @@ export class CleanUps {
 }
 
 function obstacleOfUnverified({ resource, why, oldestMs }: Unverified): Obstacle {
-  const start = `commit rows since ${new Date(oldestMs).toISOString()} name the database "${resource}", where their branches may still be prepared`
+  const start = `commit rows since ${new Date(oldestMs).toISOString()} name the database or service "${resource}", where their branches may still be prepared`
   const shared = { resource, needsOperator: true }
   if (why === 'standby')
     return {

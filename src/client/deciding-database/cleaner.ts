@@ -14,7 +14,7 @@ const LOCK_TIMEOUTS_MAX = 5
 const LOCK_RETRY_MS = 200
 
 export interface CleanerParts {
-  readonly settings: Pick<DecidingSettings, 'resources' | 'keepMs'>
+  readonly settings: Pick<DecidingSettings, 'resources' | 'services' | 'keepMs'>
   /** Of each cluster that `store` decides. */
   readonly decisions: readonly Pick<Decisions, 'cluster' | 'peek'>[]
   readonly store: DecisionStore
@@ -24,6 +24,15 @@ export interface CleanerParts {
   /** The databases that are worth waiting for. */
   readonly answering: () => readonly AnyResource<unknown>[]
   readonly isClosed: () => boolean
+  readonly services: readonly CleanedService[]
+}
+
+/** A service that is worth waiting for. */
+export interface CleanedService {
+  readonly name: string
+  list(): Promise<readonly PreparedBranch[]>
+  /** See `Services.confirm`. @returns the txids whose branches are still prepared */
+  confirm(rows: readonly DecisionRow[], forgetBeforeMs: number): Promise<readonly Txid[]>
 }
 
 /** A database in which this process can't look for the branches of expired commit rows. Times are of the wall clock. */
@@ -42,7 +51,7 @@ type Listings = ReadonlyMap<string, readonly PreparedBranch[]>
  * One deletion of the rows that no branch needs any more. Several cleaners may run at the same time, and safety depends on no clock.
  *
  * A commit row became visible after all its branches were prepared. So a branch that a LATER listing lacks has ended, unless
- * its server hides it. Abort rows stay: each one fences a process that may have stalled between PREPARE and its insert,
+ * its server hides it. A service's listing may be cut off, so there the very branches are confirmed. Abort rows stay: each one fences a process that may have stalled between PREPARE and its insert,
  * for any length of time.
  */
 export class Cleaner {
@@ -76,9 +85,11 @@ export class Cleaner {
     let after: Txid | undefined
     while (!isClosed()) {
       const rows = await store.transact((tables) => tables.commitRows(after, beforeMs, BATCH_ROWS))
+      const oldest = after === undefined ? rows[0] : undefined
       const listings = await this.#list(rows)
       const ended = rows.filter(({ txid, others }) => listsNone(listings, others, (branch) => branch.txid === txid))
       await this.#dropUnconfirmed(ended)
+      await this.#confirmInServices(ended, oldest === undefined ? 0 : txidTimeMs(oldest.txid))
       const isCut = await this.#cutAtBranches(ended, listings)
       const newest = ended.at(-1)
       if (newest !== undefined) {
@@ -124,6 +135,19 @@ export class Cleaner {
     ended.push(...ended.splice(0).filter((row) => !kept.has(row)))
   }
 
+  /** Removes the rows from `ended` whose branches a service does not confirm. */
+  async #confirmInServices(ended: DecisionRow[], forgetBeforeMs: number): Promise<void> {
+    const confirm = async ({ name, confirm }: CleanedService): Promise<readonly Txid[]> => {
+      const rows = ended.filter(({ others }) => databasesIn(others).includes(name))
+      return confirm(rows, forgetBeforeMs).catch((thrown: unknown) => {
+        this.unconfirmed.set(name, thrown)
+        return rows.map(({ txid }) => txid)
+      })
+    }
+    const kept = new Set((await Promise.all(this.#parts.services.map(confirm))).flat())
+    ended.push(...ended.splice(0).filter(({ txid }) => !kept.has(txid)))
+  }
+
   /**
    * A branch below the watermark needs an operator (rule 5 in decisions.ts). So the watermark passes no undecided branch, and does not
    * rise at all while a server can't be listed.
@@ -132,7 +156,8 @@ export class Cleaner {
    */
   async #cutAtBranches(ended: DecisionRow[], listings: Listings): Promise<boolean> {
     const { settings, decisions } = this.#parts
-    if (!settings.resources.every(({ name }) => listings.has(name))) return ended.splice(0).length > 0
+    if (![...settings.resources, ...settings.services].every(({ name }) => listings.has(name)))
+      return ended.splice(0).length > 0
     const count = ended.length
     for (const { cluster, txid } of [...new Set(listings.values())].flat()) {
       const at = ended.findIndex((row) => txidTimeMs(row.txid) >= txidTimeMs(txid))
@@ -175,9 +200,9 @@ export class Cleaner {
     }
   }
 
-  /** Lists all servers, unless there are no rows. */
+  /** Lists all servers and services, unless there are no rows. */
   async #list(rows: readonly Pick<DecisionRow, 'others'>[]): Promise<Listings> {
-    const { servers, answering, decisions } = this.#parts
+    const { servers, services, answering, decisions } = this.#parts
     const clusters = [
       ...new Set([...decisions.map(({ cluster }) => cluster), ...rows.map(({ others }) => clusterIn(others))]),
     ]
@@ -190,14 +215,21 @@ export class Cleaner {
         else listings.set(name, branches)
       }
     }
-    await Promise.all([...new Set(named.map(({ name }) => servers.of(name)!))].map(list))
+    const listService = async ({ name, list }: CleanedService): Promise<void> => {
+      const branches = rows.length > 0 ? await list().catch(() => undefined) : undefined
+      if (branches !== undefined) listings.set(name, branches)
+    }
+    await Promise.all([
+      ...[...new Set(named.map(({ name }) => servers.of(name)!))].map(list),
+      ...services.map(listService),
+    ])
     return listings
   }
 
   /** The rows arrive oldest first. A database that fails is reported by its scanner. */
   #noteUnverified(rows: readonly DecisionRow[]): void {
     const { settings, clock } = this.#parts
-    const known = new Set(settings.resources.map(({ name }) => name))
+    const known = new Set([...settings.resources, ...settings.services].map(({ name }) => name))
     for (const { txid, others } of rows) {
       for (const resource of databasesIn(others)) {
         const why = known.has(resource) ? this.#unlisted.get(resource) : 'unknown'

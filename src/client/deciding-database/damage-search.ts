@@ -91,8 +91,8 @@ export class DamageSearch {
       const databases = witnessing.filter(({ name }) => names.includes(name))
       const comparisons = await compareWitnesses({ store, cluster, databases, fromMs, beforeMs: untilMs, isClosed })
       for (const [name, { mismatches, error }] of comparisons) {
-        this.#note(name, mismatches, 'branchLost', nowMs)
-        this.#note(decider.database.name, mismatches, 'decisionLost', nowMs)
+        this.#note(name, mismatches, 'branchLost')
+        this.#note(decider.database.name, mismatches, 'decisionLost')
         if (error !== undefined) errors.set(name, error)
       }
       return comparisons
@@ -105,6 +105,13 @@ export class DamageSearch {
     for (const [name, comparison] of await compare(fresh, 0, END_OF_TIME_MS))
       await this.#remember(name, { id: epochs.get(name)!.id, comparedMs: nowMs }, comparison, state)
     return errors
+  }
+
+  /** A database or a service has lost its part of these transactions. */
+  noteLost(resource: string, lost: readonly Txid[]): void {
+    const known = new Set(this.#damage.flatMap((each) => (each.resource === resource ? each.txids : [])))
+    const txids = lost.filter((txid) => !known.has(txid))
+    if (txids.length > 0) this.#damage = [...this.#damage, { resource, txids, foundMs: this.#parts.clock.wallMs() }]
   }
 
   async #epochOf({ name, inDoubt }: AnyResource<unknown>, { server, history }: StoreState): Promise<Epoch> {
@@ -133,9 +140,10 @@ export class DamageSearch {
     )
   }
 
-  #note(resource: string, mismatches: Comparison['mismatches'], kind: Mismatch, foundMs: number): void {
-    const known = new Set(this.#damage.flatMap((each) => (each.resource === resource ? each.txids : [])))
-    const txids = [...mismatches.keys()].filter((txid) => mismatches.get(txid) === kind && !known.has(txid))
-    if (txids.length > 0) this.#damage = [...this.#damage, { resource, txids, foundMs }]
+  #note(resource: string, mismatches: Comparison['mismatches'], kind: Mismatch): void {
+    this.noteLost(
+      resource,
+      [...mismatches.keys()].filter((txid) => mismatches.get(txid) === kind),
+    )
   }
 }

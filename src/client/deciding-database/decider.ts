@@ -1,7 +1,13 @@
 import { assert, type ClusterId, toError, waitAtMost, warn } from '../../base/index.ts'
-import { type AnyResource, type DecisionStore, HIDDEN_TIMELINE, type StoreState } from '../../databases/sql/index.ts'
+import {
+  type AnyResource,
+  type DecisionStore,
+  HIDDEN_TIMELINE,
+  type History,
+  type StoreState,
+} from '../../databases/sql/index.ts'
 import { type ClaimReply, type ClaimRequest, ISSUER_TAKEN, type Refusal } from '../../protocol/index.ts'
-import { DECIDING_CLUSTER, namedClusterOf } from './clusters.ts'
+import { callerClusterOf, DECIDING_CLUSTER, namedClusterOf } from './clusters.ts'
 import { Decisions, isSame } from './decisions.ts'
 import type { DecidingParts } from './options.ts'
 
@@ -23,6 +29,9 @@ export class Decider {
   /** As of the last claim. */
   #state: StoreState | undefined
   #claiming: Promise<unknown> | undefined
+  /** Of the tables, for a process that has made no claim. */
+  #history: History | undefined
+  #identifying: Promise<unknown> | undefined
 
   constructor(database: AnyResource<unknown>, parts: DeciderParts) {
     const { deciding, isList, needsClaims, table, create, synchronousFailover } = parts.settings
@@ -44,10 +53,26 @@ export class Decider {
     return this.cluster
   }
 
+  /** See `callerClusterOf`. Undefined until a claim or `identify` has succeeded. */
+  callerCluster(cluster: ClusterId): ClusterId | undefined {
+    const history = this.#state?.history ?? this.#history
+    return history && callerClusterOf(cluster, history)
+  }
+
+  /** Reads the id of the tables unless it is known. Creates none, and never rejects: the scan of this database reports an outage. */
+  identify(): Promise<unknown> | undefined {
+    if ((this.#state ?? this.#history) !== undefined) return undefined
+    this.#identifying ??= this.database.decisionStore!({ table: this.#parts.settings.table, create: false })
+      .transact(async (tables) => (this.#history = (await tables.state()).history))
+      .catch(() => {})
+      .finally(() => (this.#identifying = undefined))
+    return this.#identifying
+  }
+
   /** The `logId` of a claim names the server and the tables' history, so an issuer notices when either changes. */
   async claim(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply> {
     const { settings, clock, isClosed } = this.#parts
-    const names = settings.resources.map(({ name }) => name)
+    const names = [...settings.resources, ...settings.services].map(({ name }) => name)
     let mayHaveWritten = false
     const isExpected = (state: StoreState): boolean => {
       const matches = logIdOf(state) === request.logId
@@ -81,9 +106,9 @@ export class Decider {
     }
   }
 
-  /** Resolves when the latest claim has ended. */
+  /** Resolves when its own statements have ended. */
   async idle(): Promise<void> {
-    await this.#claiming
+    await Promise.all([this.#claiming, this.#identifying])
   }
 
   #noteState(state: StoreState): void {

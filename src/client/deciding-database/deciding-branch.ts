@@ -8,16 +8,17 @@ import {
 } from '../../databases/sql/index.ts'
 import type { Reply } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
-import { databasesIn } from '../branches/branch.ts'
+import { databasesIn, remotesIn } from '../branches/branch.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
 import type { OnePhaseResult } from '../branches/session-branch.ts'
 import { lostClaimAbort, votedAbort } from '../commit/abort-errors.ts'
 import { DEFAULTS } from '../defaults.ts'
-import { needsCoordinators, TransactionAbortedError, UnsupportedTransactionError } from '../errors.ts'
+import { storeNeedsCoordinators, TransactionAbortedError, UnsupportedTransactionError } from '../errors.ts'
 import { tenantOf } from '../tenants/tenant.ts'
 import { type Decider, serverOf } from './decider.ts'
 import type { DecisionClient } from './decision-client.ts'
 import { entryOf, withCluster } from './row-names.ts'
+import type { RemoteBranch } from './services/remote-branch.ts'
 
 export type DecidingResult =
   | { readonly kind: 'committed' }
@@ -55,7 +56,10 @@ export class DecidingBranch {
     this.#client = client
     this.#decider = decider
     this.branch = branch
-    this.#others = withCluster(prepared.map(nameOf), decider.cluster)
+    this.#others = withCluster(
+      [...prepared.map(nameOf), ...remotesIn(tx.branches).map(entryInService)],
+      decider.cluster,
+    )
     this.#witnessed = prepared.some(promisesWitness) ? prepared.filter(promisesWitness).map(nameOf) : undefined
   }
 
@@ -78,7 +82,7 @@ export class DecidingBranch {
     claimMs: number,
   ): Promise<DecidingBranch | undefined> {
     const databases = databasesIn(tx.branches)
-    if (databases.length < tx.branches.length) throw needsCoordinators('a key-value store')
+    if (tx.branches.some(({ record }) => record.kind === 'kv')) throw storeNeedsCoordinators()
     const decider = tx.chooseDecider()
     if (client.settings.isList) for (const branch of databases) rename(branch, decider)
     const own = DecidingBranch.find(tx)
@@ -86,12 +90,12 @@ export class DecidingBranch {
     for (const other of databases) {
       if (other !== own && (other.mayHaveWritten || !(await tx.unlessAborted(other.isReadOnly())))) prepared.push(other)
     }
+    const hasOthers = prepared.length + remotesIn(tx.branches).length > 0
     // Even if nothing is prepared, a write needs the row: without it, no process could tell the outcome.
     const needsRow =
-      prepared.length > 0 ||
-      (own !== undefined && client.settings.needsClaims && !(await tx.unlessAborted(own.isReadOnly())))
+      hasOthers || (own !== undefined && client.settings.needsClaims && !(await tx.unlessAborted(own.isReadOnly())))
     if (!needsRow) return undefined
-    const isGuard = prepared.length > 0 && own?.commitStage === 'locks'
+    const isGuard = hasOthers && own?.commitStage === 'locks'
     if (isGuard) prepared.push(own)
     for (const branch of prepared) {
       assertRecoverable(branch, client)
@@ -223,6 +227,10 @@ function nameOf({ resource }: DatabaseBranch): string {
   const { name } = resource
   const server = tenantOf(resource)?.server
   return server === undefined ? name : entryOf({ resource: server.name, tenant: name })
+}
+
+function entryInService({ record: { participant, branch } }: RemoteBranch): string {
+  return entryOf({ resource: participant, branch })
 }
 
 /** P2: recovery asks only the database that a branch names, so all branches name the same one before any is prepared. */

@@ -12,6 +12,7 @@ import type { DecidingParts, DecidingSettings } from './options.ts'
 import { Recovery } from './recovery.ts'
 import { type Place, placesIn } from './row-names.ts'
 import { Servers } from './servers.ts'
+import { Services } from './services/services.ts'
 
 /**
  * How far a claim reaches beyond the newest txid. A busy process writes one in half of this time. A raw copy of the database also owns
@@ -36,6 +37,7 @@ export class DecisionClient implements OutcomeSource {
   readonly settings: DecidingSettings
   readonly databases: readonly AnyResource<unknown>[]
   readonly deciders: Deciders
+  readonly services: Services
   readonly recovery: Recovery
   readonly deferredRows: DeferredRows
   readonly #parts: DecidingParts
@@ -52,14 +54,19 @@ export class DecisionClient implements OutcomeSource {
     this.databases = settings.resources
     this.deciders = new Deciders({ ...parts, isClosed: () => this.#isClosed })
     this.#servers = new Servers(settings)
-    this.recovery = new Recovery({ ...parts, deciders: this.deciders, servers: this.#servers })
+    this.services = new Services(parts, this.deciders)
+    this.recovery = new Recovery({ ...parts, deciders: this.deciders, servers: this.#servers, services: this.services })
     this.deferredRows = new DeferredRows(parts.clock)
     // Otherwise every session of a pool could be waiting for the very branch that recovery must end.
     this.#unreserve = settings.needsClaims ? settings.resources.map((resource) => resource.reserveSession?.()) : []
   }
 
   get searchable(): Servers['searchable'] {
-    return this.#servers.searchable
+    const { services } = this
+    const inServices = services.all.map((service) => {
+      return { name: service.name, inDoubt: { list: () => services.list(service) } }
+    })
+    return [...this.#servers.searchable, ...inServices]
   }
 
   async clusterId(): Promise<ClusterId> {
@@ -101,6 +108,7 @@ export class DecisionClient implements OutcomeSource {
     this.#isClosed = true
     const running = [this.recovery.close(), ...this.deciders.all.map((decider) => decider.idle())]
     await waitAtMost(this.#parts.clock, DEFAULTS.backoffMaxMs, Promise.all(running))
+    await this.services.close()
     for (const unreserve of this.#unreserve) unreserve?.()
   }
 
@@ -142,12 +150,15 @@ export class DecisionClient implements OutcomeSource {
     return (await this.deciders.findRow(txid))?.decider.single.inquire(txid) ?? 'undecided'
   }
 
-  /** Finds the databases in which a committed transaction may still be prepared. Changes nothing. */
+  /** Finds the databases and services in which a committed transaction may still be prepared. Changes nothing. */
   async #progress(txid: Txid): Promise<Reply> {
     const found = await this.deciders.findRow(txid, PATIENCE_MS).catch((error) => this.#unlessOptional(error))
     // Without a row the caller searches its databases, because a fleet may have decided the transaction.
     if (found?.row.isCommitted !== true) return { kind: 'outcome', outcome: { kind: 'unknown' } }
     const ifPrepared = async ({ resource: name, tenant }: Place): Promise<readonly string[]> => {
+      const service = this.services.of(name)
+      if (service !== undefined)
+        return (await this.services.confirm(service, found.decider, [found.row])).prepared.map(() => name)
       const resource = this.settings.resources.find((each) => each.name === name)
       const branches = await resource?.inDoubt.list(undefined, { isWholeServer: tenant !== undefined })
       return branches?.some((branch) => branch.txid === txid) === false ? [] : [tenant ?? name]

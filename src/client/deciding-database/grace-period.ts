@@ -41,7 +41,9 @@ export class GracePeriods {
     this.#activeMs = activeMs
     return branches.map((branch) => {
       const atMs = preparedMs.get(branch.gid)!
-      const dueMs = Math.min(activeMs.get(issuerOf(branch.txid))! + GRACE_MS, atMs + LIVING_GRACE_MS)
+      // In a service, a lock protects the branch from the start, and a stray of a living process should not wait longer.
+      const longestMs = branch.isListed === undefined ? LIVING_GRACE_MS : GRACE_MS
+      const dueMs = Math.min(activeMs.get(issuerOf(branch.txid))! + GRACE_MS, atMs + longestMs)
       return { ...branch, preparedMs: atMs, dueMs }
     })
   }

@@ -1,8 +1,11 @@
 import { type Clock, InvalidOptionsError, type Logger, option } from '../../base/index.ts'
 import { type AnyResource, tableOptions } from '../../databases/sql/index.ts'
+import { SERVICES_MAX } from '../../protocol/index.ts'
+import { isService, type Service } from '../calls/service.ts'
 import { COMMON_OPTIONS, type CommonOptions, type Settings } from '../options.ts'
 import { Tenants } from '../tenants/tenants.ts'
 import { namedClusterOf } from './clusters.ts'
+import type { ServiceSettings } from './services/remote-service.ts'
 
 export const DEFAULT_DECISION_TABLE = 'concordat_decision'
 
@@ -14,10 +17,10 @@ export interface DecidingDatabaseOptions extends CommonOptions {
    */
   readonly decideIn: AnyResource<unknown> | readonly AnyResource<unknown>[]
   /**
-   * All databases that transactions use, with or without `decideIn`, and at most one `Tenants`. A name must mean the same database in
-   * every replica. With no database besides `decideIn`, no decision tables are needed.
+   * All databases that transactions use, with or without `decideIn`, at most one `Tenants`, and up to 50 services, including those that
+   * other services call. A name must mean the same in every replica. With nothing besides `decideIn`, no decision tables are needed.
    */
-  readonly resources?: readonly (AnyResource<unknown> | Tenants)[]
+  readonly resources?: readonly (AnyResource<unknown> | Tenants | Service)[]
   /** Whether to create missing tables for decisions and keys. Otherwise run `concordat.schema` in a migration. Default false. */
   readonly create?: boolean
   /** The name of the decision table, with or without a schema. Two more begin with it. Default `concordat_decision`. */
@@ -41,6 +44,7 @@ export interface DecidingSettings {
   /** Begins with `deciding`, and includes the servers of `tenants`. */
   readonly resources: readonly AnyResource<unknown>[]
   readonly tenants: Tenants | undefined
+  readonly services: readonly ServiceSettings[]
   /** False with a single database, which prepares nothing. */
   readonly needsClaims: boolean
   readonly create: boolean
@@ -90,14 +94,18 @@ export function checkDeciding(options: DecidingDatabaseOptions): {
   } = check(options)
   const tenants = tenantsIn(given)
   const databases = given.flatMap((each, index) =>
-    each instanceof Tenants ? [] : database(each, `resources[${index}]`),
+    each instanceof Tenants || isService(each) ? [] : database(each, `resources[${index}]`),
   )
   const resources = [...new Set([...deciding, ...(tenants?.servers ?? []), ...databases])]
-  const names = resources.map(({ name }) => name)
+  const services = servicesIn(given, deciding, settings.secret?.[0])
+  const names = [...resources, ...services].map(({ name }) => name)
   if (new Set(names).size < names.length)
-    throw new InvalidOptionsError('resources', 'databases with different names', names)
-  const shape = { isList: Array.isArray(options.decideIn), needsClaims: resources.length > 1 || tenants !== undefined }
-  return { settings, deciding: { ...shape, deciding, resources, tenants, create, table, keepMs, synchronousFailover } }
+    throw new InvalidOptionsError('resources', 'databases and services with different names', names)
+  const shape = { isList: Array.isArray(options.decideIn), needsClaims: names.length > 1 || tenants !== undefined }
+  return {
+    settings,
+    deciding: { ...shape, deciding, resources, tenants, services, create, table, keepMs, synchronousFailover },
+  }
 }
 
 /**
@@ -109,6 +117,28 @@ export function checkBelowKeepMs(timeoutMs: number, keepMs: number): void {
   if (timeoutMs < keepMs) return
   const expected = `below keepMs (${keepMs}) with a list in decideIn, because an older transaction needs an operator if its process dies`
   throw new InvalidOptionsError('timeoutMs', expected, timeoutMs)
+}
+
+function servicesIn(
+  resources: readonly unknown[],
+  [decideIn]: readonly AnyResource<unknown>[],
+  shared: string | undefined,
+): readonly ServiceSettings[] {
+  const services = [...new Set(resources.filter(isService))]
+  if (services.length > SERVICES_MAX)
+    throw new InvalidOptionsError('resources', `an array with at most ${SERVICES_MAX} services`, services.length)
+  if (services.length > 0 && decideIn?.kind === 'mongodb')
+    throw new InvalidOptionsError('decideIn', 'a SQL database if resources has services; or use a saga', 'MongoDB')
+  return services.map(({ name, endpoint }) => {
+    if (endpoint === undefined) {
+      const expected = `an array in which each service has its URL: service('${name}', { url })`
+      throw new InvalidOptionsError('resources', expected, name, 'one without')
+    }
+    const { url, token, secret = shared, ca } = endpoint
+    if (token !== undefined) return { name, url, ca, credentials: { token } }
+    if (secret === undefined) throw new InvalidOptionsError('secret', `the secret of the service "${name}"`, secret)
+    return { name, url, ca, credentials: { secret } }
+  })
 }
 
 function checkList(given: readonly unknown[], key: string): readonly AnyResource<unknown>[] {

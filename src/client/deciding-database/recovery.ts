@@ -6,13 +6,14 @@ import type { Tenant } from '../tenants/tenant.ts'
 import type { TenantObserver } from '../tenants/tenants.ts'
 import { CleanUps } from './clean-ups.ts'
 import { DECIDING_CLUSTER } from './clusters.ts'
-import type { Deciders } from './deciders.ts'
+import type { Deciders, Inquirer } from './deciders.ts'
 import { InquiryQueue } from './inquiry-queue.ts'
 import type { DecidingParts } from './options.ts'
 import { type Obstacle, ObstacleLog, problemsOf } from './problems.ts'
 import { busyPauseMs, busyTransactions, isWaiting, SCANS, waitingPauseMs } from './scan-schedule.ts'
-import { ServerScanner, SILENT_MS } from './server-scanner.ts'
+import { type Scanned, ServerScanner, type ServerScannerParts, SILENT_MS } from './server-scanner.ts'
 import type { Server, Servers } from './servers.ts'
+import type { Services } from './services/services.ts'
 
 /** Publishes a `RecoveryStatus` after each scan. */
 export const RECOVERY_CHANNEL = 'concordat:recovery'
@@ -29,14 +30,16 @@ export interface RecoveryStatus {
 export interface RecoveryParts extends DecidingParts {
   readonly deciders: Pick<Deciders, 'all' | 'names' | 'inquirerOf'>
   readonly servers: Servers
+  readonly services: Services
 }
 
 /** Decides when a process looks for abandoned branches, and when it deletes old rows. No timer of it keeps the process alive. */
 export class Recovery implements RecoverySource {
   readonly #parts: RecoveryParts
   /** None if the application has a single database, which prepares nothing. */
-  readonly #scanners = new Map<Server, ServerScanner>()
-  readonly #inquiries = new Map<ClusterId, InquiryQueue>()
+  readonly #scanners = new Map<Scanned, ServerScanner>()
+  readonly #ofServices = new Map<string, ServerScanner>()
+  readonly #inquiries = this.#queues((cluster) => this.#parts.deciders.inquirerOf(cluster))
   /** One for each deciding database. */
   readonly #cleanUps: readonly CleanUps[]
   readonly #log: ObstacleLog
@@ -50,11 +53,12 @@ export class Recovery implements RecoverySource {
   #isClosed = false
 
   constructor(parts: RecoveryParts) {
-    const { settings, deciders, servers, clock, logger } = parts
+    const { settings, deciders, servers, services, clock, logger } = parts
     const { resources, tenants, needsClaims } = settings
     const shared = {
       ...parts,
       answering: () => resources.filter(({ name }) => this.#scannerOf(name)?.isAnswering !== false),
+      answeringServices: () => services.all.filter(({ name }) => this.#ofServices.get(name)?.isAnswering),
       isClosed: () => this.#isClosed,
       onDamage: () => this.#onChange(),
     }
@@ -65,10 +69,15 @@ export class Recovery implements RecoverySource {
       return new CleanUps({ ...shared, decider, clusters })
     })
     this.#log = new ObstacleLog(clock, logger)
-    this.#busyTransactions = busyTransactions(resources.length)
+    this.#busyTransactions = busyTransactions(resources.length + services.all.length)
     if (needsClaims) {
-      for (const server of servers.all) this.#addScanner(server)
-      servers.onAdded = (server) => this.#addScanner(server).scan()
+      for (const server of servers.all) this.#addServer(server)
+      servers.onAdded = (server) => this.#addServer(server).scan()
+      const inquiries = this.#queues((cluster) => services.inquirerOf(cluster))
+      for (const service of services.all) {
+        const scanned = { server: { members: [service] }, locate: () => services.locate(service), inquiries }
+        this.#ofServices.set(service.name, this.#addScanner(scanned))
+      }
       this.#unobserve = resources.map((resource) => Recovery.#observe(resource, new WeakRef(this)))
     }
     if (tenants !== undefined) {
@@ -105,6 +114,12 @@ export class Recovery implements RecoverySource {
     if (scanner === undefined || !isWaiting(runningMs, scanner.roundTripMs)) return
     scanner.request(waitingPauseMs(scanner.server.members[0]!.kind))
     this.requestScans()
+  }
+
+  /** A call has been running for `runningMs`. It may be waiting for an abandoned branch in any service that it reaches. */
+  callRuns(runningMs: number): void {
+    for (const scanner of this.#ofServices.values())
+      if (isWaiting(runningMs, scanner.roundTripMs)) scanner.request(busyPauseMs('service', this.#scanners.size))
   }
 
   /** The process is busy, or waits for a branch that may be abandoned. */
@@ -154,14 +169,19 @@ export class Recovery implements RecoverySource {
     return server && this.#scanners.get(server)
   }
 
-  #addScanner(server: Server): ServerScanner {
-    const inquiries = (cluster: ClusterId): InquiryQueue => {
-      if (!this.#inquiries.has(cluster))
-        this.#inquiries.set(cluster, new InquiryQueue(this.#parts.deciders.inquirerOf(cluster), () => this.#isClosed))
-      return this.#inquiries.get(cluster)!
-    }
-    const scanner = new ServerScanner({ ...this.#parts, server, inquiries, onChange: () => this.#onChange() })
-    this.#scanners.set(server, scanner)
+  #queues(inquirerOf: (cluster: ClusterId) => Inquirer): (cluster: ClusterId) => InquiryQueue {
+    const queues = new Map<ClusterId, InquiryQueue>()
+    const create = (cluster: ClusterId): InquiryQueue => new InquiryQueue(inquirerOf(cluster), () => this.#isClosed)
+    return (cluster) => queues.getOrInsertComputed(cluster, create)
+  }
+
+  #addServer(server: Server): ServerScanner {
+    return this.#addScanner({ server, locate: () => this.#parts.servers.locate(server), inquiries: this.#inquiries })
+  }
+
+  #addScanner(scanned: Pick<ServerScannerParts, 'server' | 'locate' | 'inquiries'>): ServerScanner {
+    const scanner = new ServerScanner({ ...this.#parts, ...scanned, onChange: () => this.#onChange() })
+    this.#scanners.set(scanned.server, scanner)
     if (this.#isClosed) void scanner.close()
     return scanner
   }
@@ -169,7 +189,7 @@ export class Recovery implements RecoverySource {
   /** The check of a server may add scanners. */
   async #resolveAll(scanners: readonly ServerScanner[]): Promise<true> {
     const known = this.#scanners.size
-    await Promise.all(scanners.flatMap((scanner) => [scanner.resolve(), scanner.server.check().catch(() => {})]))
+    await Promise.all(scanners.flatMap((scanner) => [scanner.resolve(), scanner.server.check?.().catch(() => {})]))
     return this.#scanners.size === known || this.#resolveAll(this.#allScanners.slice(known))
   }
 

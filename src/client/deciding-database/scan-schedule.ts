@@ -1,7 +1,7 @@
 // How often a process lists the prepared branches. The rules only trade queries for the time that locks are held.
 import type { AnyResource } from '../../databases/sql/index.ts'
 
-type Kind = AnyResource<unknown>['kind']
+export type Kind = AnyResource<unknown>['kind'] | 'service'
 
 /** The periodic scans of all servers. */
 export const SCANS = {

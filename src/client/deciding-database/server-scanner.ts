@@ -3,11 +3,19 @@ import { detached } from '../../databases/sql/index.ts'
 import { BranchResolver, type BranchResolverParts, RETRY_MS } from './branch-resolver.ts'
 import { GRACE_MS, GracePeriods, type Sighting } from './grace-period.ts'
 import { type Failure, failedAgain, type Obstacle, obstacleOf } from './problems.ts'
-import type { Server, Servers } from './servers.ts'
+import type { Kind } from './scan-schedule.ts'
+import type { LocatedBranch } from './servers.ts'
+
+/** A database server, or a service. */
+export interface Scanned {
+  readonly members: readonly { readonly name: string; readonly kind: Kind }[]
+  /** See `Server.check`. */
+  check?(): Promise<void>
+}
 
 export interface ServerScannerParts extends BranchResolverParts {
-  readonly server: Server
-  readonly servers: Pick<Servers, 'locate'>
+  readonly server: Scanned
+  readonly locate: () => Promise<readonly LocatedBranch[]>
 }
 
 /** A server whose listing takes longer is left out of a clean-up. */
@@ -53,7 +61,7 @@ export class ServerScanner {
     this.#listedMs = parts.clock.monotonicMs()
   }
 
-  get server(): Server {
+  get server(): Scanned {
     return this.#parts.server
   }
 
@@ -131,9 +139,9 @@ export class ServerScanner {
   }
 
   async #list(purpose: Purpose, sinceMs: number): Promise<void> {
-    const { server, servers, clock } = this.#parts
+    const { locate, clock } = this.#parts
     try {
-      const branches = await servers.locate(server)
+      const branches = await locate()
       const nowMs = clock.monotonicMs()
       if (this.#failure !== undefined) this.returns += 1
       this.#failure = undefined

@@ -19,6 +19,8 @@ export interface LocatedBranch extends PreparedBranch {
   /** The name of the database. */
   readonly resource: string
   readonly end: (verb: 'commit' | 'abort') => Promise<SettleResult>
+  /** In a service: whether the transaction's commit row lists the branch. Undefined if there is none now. */
+  readonly isListed?: () => Promise<boolean | undefined>
 }
 
 const WHOLE_SERVER = { isWholeServer: true }

@@ -1,6 +1,7 @@
 import { type Clock, Sampler } from '../../base/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
+import type { Recovery } from './recovery.ts'
 import type { WaitMonitor } from './waits/wait-monitor.ts'
 import type { Wait, Waiter } from './waits/waiter.ts'
 
@@ -14,7 +15,7 @@ export interface StatementWatchParts {
   readonly clock: Clock
   /** The running transactions, oldest first. */
   readonly running: { readonly size: number; values(): Iterable<ActiveTransaction> }
-  readonly statementRuns: (database: string, runningMs: number) => void
+  readonly recovery: Pick<Recovery, 'statementRuns' | 'callRuns'>
   readonly waits: Pick<WaitMonitor, 'check'> | undefined
 }
 
@@ -38,6 +39,8 @@ export class StatementWatch extends Sampler {
     const waiters: Waiter[] = []
     for (const tx of running.values()) {
       if (tx.ageMs < LOOK_MS / 2) break
+      const callingMs = tx.calls?.longestMs
+      if (callingMs !== undefined) this.#parts.recovery.callRuns(callingMs)
       const waits = this.#waitsOf(tx, nowMs)
       // Without a session it is in no other transaction's way.
       if (waits.length > 0 && tx.isOpen && databasesIn(tx.branches).some(({ isOpening }) => !isOpening))
@@ -58,7 +61,7 @@ export class StatementWatch extends Sampler {
         this.#seen.set(branch, { statement, sinceMs: nowMs })
         continue
       }
-      if (statement !== OPENING) this.#parts.statementRuns(resource.name, nowMs - seen.sinceMs + LOOK_MS)
+      if (statement !== OPENING) this.#parts.recovery.statementRuns(resource.name, nowMs - seen.sinceMs + LOOK_MS)
       if (nowMs - seen.sinceMs >= WAIT_MS) waits.push({ branch, sinceMs: seen.sinceMs })
     }
     return waits

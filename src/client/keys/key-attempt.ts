@@ -12,7 +12,7 @@ import {
   within,
 } from '../../databases/sql/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
-import { databasesIn } from '../branches/branch.ts'
+import { databasesIn, remotesIn } from '../branches/branch.ts'
 import { votedAbort } from '../commit/abort-errors.ts'
 import { UnsupportedTransactionError } from '../errors.ts'
 import type { TransactionCallback } from '../transaction-runner.ts'
@@ -99,7 +99,7 @@ export class KeyAttempt {
     this.phase = 'working'
     const result = encodeResult(await within(ambient, () => callback(tx)))
     const names = databasesIn(tx.branches).flatMap((each) => (each.resource === resource ? [] : each.resource.name))
-    const others = formatNames([scope, ...names])
+    const others = formatNames([scope, ...names, ...remotesIn(tx.branches).map(({ record }) => record.participant)])
     store.store(session, { ...row, others, result })
     return { version: KEY_VERSION, txid: tx.txid, fingerprint, others, result }
   }

@@ -1,9 +1,9 @@
 import { type ClusterId, type Gid, type Logger, type Txid, toError } from '../../base/index.ts'
 import { type BranchIdentity, ResourceUnavailableError } from '../../databases/sql/index.ts'
+import { messageForStatus } from '../../protocol/http/index.ts'
 import type { Decision } from '../../protocol/index.ts'
 import type { Coordinator, ParticipantMessage, RemoteParticipant } from '../commit/index.ts'
 import { CallQueue } from './call-queue.ts'
-import { messageForStatus } from './http/http-caller.ts'
 import type { Instance, ParticipantRegistry } from './participant-registry.ts'
 
 export interface ConfiguredInstanceParts {

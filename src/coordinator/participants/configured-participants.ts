@@ -1,13 +1,12 @@
 import { toError } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { ResourceUnavailableError } from '../../databases/sql/index.ts'
+import { type HttpService, messageForStatus } from '../../protocol/http/index.ts'
 import { databaseParticipantName } from '../../protocol/index.ts'
 import { type RemoteParticipant, remoteDatabase } from '../commit/index.ts'
 import { ConfiguredInstance, type ConfiguredInstanceParts } from './configured-instance.ts'
-import { messageForStatus } from './http/http-caller.ts'
-import type { HttpService } from './http/http-service.ts'
-import type { OpenedService } from './http/open-http-services.ts'
 import { type InDoubtSource, inDoubtSourceOf } from './in-doubt-source.ts'
+import type { OpenedService } from './open-http-services.ts'
 import type { ParticipantRegistry } from './participant-registry.ts'
 
 /** The maximum number of concurrent votes in one database, and of concurrent decisions. Every joined call needs one of each. */

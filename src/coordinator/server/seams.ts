@@ -2,10 +2,10 @@ import { randomFillSync } from 'node:crypto'
 import { type Clock, systemClock } from '../../base/index.ts'
 import type { RaftTap, ReplicaTuning } from '../../consensus/replica/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
+import type { HttpExchange, HttpPlace } from '../../protocol/http/index.ts'
 import { type Network, type TlsOptions, tcpNetwork } from '../../protocol/wire/index.ts'
 import { type Disk, nodeDisk } from '../../wal/index.ts'
 import type { CoordinatorObserver, CoordinatorOptions, ParticipantClient, ParticipantMessage } from '../commit/index.ts'
-import type { HttpExchange, HttpPlace } from '../participants/index.ts'
 
 /**
  * A coordinator's dependencies on its environment. Production uses the defaults. The simulator replaces all of them,

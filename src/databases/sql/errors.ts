@@ -20,8 +20,8 @@ export class ResourceMisconfiguredError extends ConcordatError {
   readonly code = 'RESOURCE_MISCONFIGURED'
   readonly resource: string
 
-  constructor(resource: string, what: string, options?: ErrorOptions) {
-    super(`database "${resource}" can't take part in transactions: ${what}`, options)
+  constructor(resource: string, what: string, options?: ErrorOptions & { readonly kind?: 'service' }) {
+    super(`${options?.kind ?? 'database'} "${resource}" can't take part in transactions: ${what}`, options)
     this.resource = resource
   }
 }

@@ -115,7 +115,7 @@ function portNumber(text: string): number {
 /** @throws CoordinatorUnreachableError, SignInRefusedError */
 async function askForCode(url: URL, { tls, token, timeoutMs }: AskOptions): Promise<string> {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
-  const { sendOnce } = await import('../../coordinator/participants/index.ts')
+  const { sendOnce } = await import('../../protocol/http/index.ts')
   const { status, text } = await sendOnce(url.href, { method: 'POST', headers, ...tls, timeoutMs }).catch((error) => {
     const cause: NodeJS.ErrnoException = toError(error.cause ?? error)
     const advice = ADVICE.find(([sign]) => sign.test(cause.code ?? ''))?.[1] ?? CHECK_URL

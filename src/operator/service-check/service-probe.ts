@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { rootCertificates } from 'node:tls'
 import { type Clock, type ClusterId, makeTxid, parseBranchId, systemClock, type Txid } from '../../base/index.ts'
-import { HttpService, HttpStatusError, sendOnce } from '../../coordinator/participants/index.ts'
 import type { ListedBranch, ServiceCredentials } from '../../protocol/http/index.ts'
+import { HttpService, HttpStatusError, sendOnce } from '../../protocol/http/index.ts'
 import { BRANCH_HEADER, formatBranchTicket } from '../../protocol/index.ts'
 
 type PlainRequest = Omit<Parameters<typeof sendOnce>[1], 'timeoutMs'>

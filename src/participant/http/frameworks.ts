@@ -1,8 +1,20 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { readAtMost } from '../../base/index.ts'
 import { BODY_BYTES_MAX } from '../../protocol/http/index.ts'
-import { ANSWER_HEADERS, errorResponse, headerOf, type ServiceResponse, signedTargetOf } from './service-messages.ts'
-import type { ServiceRequestHandler } from './service-request-handler.ts'
+import {
+  ANSWER_HEADERS,
+  errorResponse,
+  headerOf,
+  type ServiceRequest,
+  type ServiceResponse,
+  signedTargetOf,
+} from './service-messages.ts'
+
+/** Serves the contract's endpoints, independent of the framework. */
+export interface Endpoints {
+  /** Never rejects. */
+  answer(request: ServiceRequest): Promise<ServiceResponse>
+}
 
 /** A handler for `http.createServer` and for frameworks that pass on Node's request and response. */
 export type NodeHandler = (request: IncomingMessage, response: ServerResponse) => void
@@ -55,7 +67,7 @@ const BODY_GONE =
   'another middleware has already read the body; register this one before it (Express: before express.json())'
 
 /** For `node:http`. */
-export function nodeHandler(handler: ServiceRequestHandler): NodeHandler {
+export function nodeHandler(handler: Endpoints): NodeHandler {
   return (request, response) => {
     // It rejects if the caller disconnects during the request, and then there is no caller to answer.
     answerNode(handler, request, response).catch(() => response.destroy())
@@ -63,7 +75,7 @@ export function nodeHandler(handler: ServiceRequestHandler): NodeHandler {
 }
 
 /** For Express. Passes other paths on to the next handler. */
-export function expressHandler(handler: ServiceRequestHandler): ExpressHandler {
+export function expressHandler(handler: Endpoints): ExpressHandler {
   return (request, response, next) => {
     if (signedTargetOf(request.url ?? '') === undefined) next()
     else answerNode(handler, request, response).catch(next)
@@ -71,7 +83,7 @@ export function expressHandler(handler: ServiceRequestHandler): ExpressHandler {
 }
 
 /** For Fastify: a plugin with its own parser, because the signature covers the raw bytes of the body. */
-export function fastifyPlugin(handler: ServiceRequestHandler): (instance: FastifyInstance) => Promise<void> {
+export function fastifyPlugin(handler: Endpoints): (instance: FastifyInstance) => Promise<void> {
   return async (instance) => {
     instance.removeAllContentTypeParsers()
     const options = { parseAs: 'buffer', bodyLimit: BODY_BYTES_MAX } as const
@@ -91,7 +103,7 @@ export function fastifyPlugin(handler: ServiceRequestHandler): (instance: Fastif
 }
 
 /** For Hono. */
-export function honoHandler(handler: ServiceRequestHandler): (context: HonoContext) => Promise<Response> {
+export function honoHandler(handler: Endpoints): (context: HonoContext) => Promise<Response> {
   return async ({ req, env }) => {
     const peer = (env as { readonly incoming?: IncomingMessage } | undefined)?.incoming?.socket?.remoteAddress
     const answer = await answerFetch(handler, req.raw, peer)
@@ -100,7 +112,7 @@ export function honoHandler(handler: ServiceRequestHandler): (context: HonoConte
 }
 
 async function answerFetch(
-  handler: ServiceRequestHandler,
+  handler: Endpoints,
   { method, url, headers, body: given }: Request,
   peer: string | undefined,
 ): Promise<ServiceResponse> {
@@ -109,8 +121,8 @@ async function answerFetch(
   return handler.answer({ method, url, body, peer, header: (name) => headers.get(name) ?? undefined })
 }
 
-async function answerNode(
-  handler: ServiceRequestHandler,
+export async function answerNode(
+  handler: Endpoints,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
@@ -120,9 +132,12 @@ async function answerNode(
   response.writeHead(status, { ...ANSWER_HEADERS, ...close }).end(JSON.stringify(body))
 }
 
-async function answerIncoming(handler: ServiceRequestHandler, request: IncomingMessage): Promise<ServiceResponse> {
+async function answerIncoming(handler: Endpoints, request: IncomingMessage): Promise<ServiceResponse> {
   const { method = '', url = '', headers } = request
-  const { rawBody } = request as { rawBody?: unknown }
+  const { body: parsed, rawBody = request.readableEnded ? bytesOf(parsed) : undefined } = request as {
+    body?: unknown
+    rawBody?: unknown
+  }
   if (request.readableEnded && method === 'POST' && !Buffer.isBuffer(rawBody)) {
     return errorResponse(400, 'SERVICE_BAD_REQUEST', BODY_GONE)
   }
@@ -130,6 +145,12 @@ async function answerIncoming(handler: ServiceRequestHandler, request: IncomingM
   if (body === undefined) return errorResponse(400, 'SERVICE_BAD_REQUEST', TOO_LONG)
   const peer = request.socket?.remoteAddress
   return handler.answer({ method, url, body, peer, header: (name) => headerOf(headers, name) })
+}
+
+/** An earlier middleware has parsed the body. Concordat's callers send what `JSON.stringify` makes, so their signatures still match. */
+function bytesOf(parsed: unknown): Buffer | undefined {
+  if (parsed === undefined || Buffer.isBuffer(parsed)) return parsed
+  return Buffer.from(typeof parsed === 'string' ? parsed : JSON.stringify(parsed))
 }
 
 /**

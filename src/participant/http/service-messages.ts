@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import { isLoopback } from '../../base/index.ts'
+import type * as z from 'zod'
+import { isLoopback, parseJson } from '../../base/index.ts'
 import { SERVICE_PATHS, type ServiceOperation } from '../../protocol/http/index.ts'
 
 /** A request, independent of the framework. */
@@ -54,4 +55,28 @@ export function okResponse(body: object): ServiceResponse {
 /** An error: nothing was done, or not yet. */
 export function errorResponse(status: number, code: string, message: string): ServiceResponse {
   return { status, body: { code, message } }
+}
+
+export function unknownPath({ method, url }: ServiceRequest): ServiceResponse {
+  return errorResponse(404, 'SERVICE_PATH_UNKNOWN', `unknown path: ${method} ${url.slice(0, 200)}`)
+}
+
+/** Calls `work` with the request's body, unless that is invalid. */
+export async function withBody<Body>(
+  schema: z.ZodType<Body>,
+  { body }: ServiceRequest,
+  work: (body: Body) => ServiceResponse | Promise<ServiceResponse>,
+): Promise<ServiceResponse> {
+  const parsed = schema.safeParse(jsonOf(body))
+  if (parsed.success) return work(parsed.data)
+  const [issue] = parsed.error.issues
+  return errorResponse(400, 'SERVICE_BAD_REQUEST', `${issue?.path.join('.') || 'the body'}: ${issue?.message}`)
+}
+
+function jsonOf(body: Uint8Array): unknown {
+  try {
+    return parseJson(Buffer.from(body).toString('utf8'))
+  } catch {
+    return undefined
+  }
 }

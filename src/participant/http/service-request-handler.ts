@@ -1,5 +1,5 @@
 import type * as z from 'zod'
-import { parseBranchId, parseJson, parseTraceContext, parseTxid, type TraceContext } from '../../base/index.ts'
+import { parseTraceContext, parseTxid, slotOf, type TraceContext } from '../../base/index.ts'
 import {
   checkCredentials,
   type DecisionRequest,
@@ -36,6 +36,8 @@ import {
   type ServiceRequest,
   type ServiceResponse,
   signedTargetOf,
+  unknownPath,
+  withBody,
 } from './service-messages.ts'
 
 /** Below the coordinators' timeout of 5 s, so that they get the answer "not yet" instead of none. */
@@ -84,9 +86,7 @@ export class ServiceRequestHandler {
     const { credentials, clock } = this.#parts
     const target = signedTargetOf(request.url)
     const operation = target === undefined ? undefined : operationOf(request.method, target)
-    if (target === undefined || operation === undefined) {
-      return errorResponse(404, 'SERVICE_PATH_UNKNOWN', `unknown path: ${request.method} ${request.url.slice(0, 200)}`)
-    }
+    if (target === undefined || operation === undefined || operation === 'ended') return unknownPath(request)
     if (credentials === 'none' && !isLocal(request)) return errorResponse(401, 'SERVICE_UNAUTHORIZED', LOCAL_ONLY)
     const signed = { method: request.method, target, body: request.body }
     const failure = checkCredentials(credentials, clock.wallMs() / 1_000, signed, request.header)
@@ -97,37 +97,35 @@ export class ServiceRequestHandler {
   }
 
   async #carryOut(
-    operation: ServiceOperation,
+    operation: Exclude<ServiceOperation, 'ended'>,
     target: string,
-    { body, header }: ServiceRequest,
+    request: ServiceRequest,
   ): Promise<ServiceResponse> {
+    const { header } = request
     const trace = parseTraceContext(header('traceparent'), header('tracestate'))
     switch (operation) {
       case 'inDoubt':
         return this.#list(new URL(target, 'http://service').searchParams.get('cluster') ?? '')
       case 'prepare':
-        return this.#checked(prepareRequest, body, (key, { timeoutMs }) => this.#prepare(key, timeoutMs, trace))
+        return this.#checked(prepareRequest, request, (key, { timeoutMs }) => this.#prepare(key, timeoutMs, trace))
       default:
-        return this.#checked(decisionRequest, body, (key) => this.#decide(key, operation, trace))
+        return this.#checked(decisionRequest, request, (key) => this.#decide(key, operation, trace))
     }
   }
 
-  async #checked<Request extends DecisionRequest>(
-    schema: z.ZodType<Request>,
-    body: Uint8Array,
-    work: (key: BranchKey, request: Request) => Promise<ServiceResponse>,
+  #checked<Body extends DecisionRequest>(
+    schema: z.ZodType<Body>,
+    request: ServiceRequest,
+    work: (key: BranchKey, body: Body) => Promise<ServiceResponse>,
   ): Promise<ServiceResponse> {
-    const parsed = schema.safeParse(jsonOf(body))
-    if (!parsed.success) {
-      const [issue] = parsed.error.issues
-      return errorResponse(400, 'SERVICE_BAD_REQUEST', `${issue?.path.join('.') || 'the body'}: ${issue?.message}`)
-    }
-    const { cluster, participant, txid, branch, gid } = parsed.data
-    const { name, clusterId } = this.#parts
-    if (cluster !== clusterId || participant !== name) return this.#wrong(participant, cluster)
-    const key = branchKey(clusterId, parseTxid(txid), parseBranchId(branch))
-    if (key.gid !== gid) return errorResponse(400, 'SERVICE_BAD_REQUEST', 'gid: does not match txid and branch')
-    return work(key, parsed.data)
+    return withBody(schema, request, (body) => {
+      const { cluster, participant, txid, branch, gid } = body
+      const { name, clusterId } = this.#parts
+      if (cluster !== clusterId || participant !== name) return this.#wrong(participant, cluster)
+      const key = branchKey(clusterId, parseTxid(txid), slotOf(branch))
+      if (key.gid !== gid) return errorResponse(400, 'SERVICE_BAD_REQUEST', 'gid: does not match txid and branch')
+      return work(key, body)
+    })
   }
 
   async #prepare(key: BranchKey, timeoutMs: number, trace?: TraceContext): Promise<ServiceResponse> {
@@ -212,12 +210,4 @@ function listed({ key, phase, vote, dueMs, isEarly }: OpenBranch, nowMs: number)
 
 function stillWorking(what: string): ServiceResponse {
   return errorResponse(503, 'BRANCH_STILL_WORKING', `${what} is not finished yet; repeat the request`)
-}
-
-function jsonOf(body: Uint8Array): unknown {
-  try {
-    return parseJson(Buffer.from(body).toString('utf8'))
-  } catch {
-    return undefined
-  }
 }

@@ -27,7 +27,7 @@ export function reportIn(response: ServerResponse, joined: JoinedTransaction): v
     return Reflect.apply(writeHead, response, [status, ...others]) as ServerResponse
   }
   response.writeHead = withReportHeader as ServerResponse['writeHead']
-  delayResponse(response, (status) => (joined.mayRevealEscape ? joined.answer(status < FAILED_STATUS) : undefined))
+  delayResponse(response, (status) => (joined.needsDatabase ? joined.answer(status < FAILED_STATUS) : undefined))
 }
 
 /** The headers that are passed to `writeHead` override those of `setHeader`. @returns the argument without a report */

@@ -1,15 +1,17 @@
 import type { IncomingMessage } from 'node:http'
-import { type ClusterId, ConcordatError, type Logger } from '../../base/index.ts'
-import type { Carried, JoinedTransaction, LockWaitReporter } from '../../client/index.ts'
+import { ConcordatError } from '../../base/index.ts'
+import { type Carried, type JoinedService, JoinedTransaction, unlistedService } from '../../client/index.ts'
 import {
   BRANCH_HEADER,
   type CallTicket,
   formatCallReport,
-  parseCallTicket,
   REPORT_HEADER,
+  type ReadTicket,
+  readCallTicket,
 } from '../../protocol/index.ts'
 import { ANSWER_HEADERS } from '../http/service-messages.ts'
-import type { JoinedCalls } from './joined-calls.ts'
+import type { OpenCalls } from './open-calls.ts'
+import type { JoiningSettings } from './options.ts'
 
 /**
  * P10: a ticket is for one service, because the caller reads one report. A handler that copies its request's headers would forward the
@@ -28,7 +30,17 @@ export interface RefusedCall {
   readonly report: string | undefined
 }
 
-type JoinRefusal = 'JOIN_BAD_HEADER' | 'JOIN_WRONG_CLUSTER' | 'JOIN_REPEATED' | 'JOIN_OVER' | 'JOIN_BUSY'
+const STATUSES = {
+  JOIN_BAD_HEADER: 400,
+  JOIN_UNAUTHORIZED: 401,
+  JOIN_WRONG_CLUSTER: 409,
+  JOIN_UNKNOWN_SERVICE: 409,
+  JOIN_WRITTEN: 409,
+  JOIN_OVER: 409,
+  JOIN_BUSY: 503,
+} as const
+
+type JoinRefusal = keyof typeof STATUSES
 
 /** The service has refused a call, and did not run its handler. */
 export class JoinRefusedError extends ConcordatError {
@@ -47,13 +59,10 @@ export type Admitted =
   { readonly kind: 'plain' } | { readonly kind: 'joined'; readonly joined: JoinedTransaction } | RefusedCall
 
 export interface CallAdmissionParts {
-  readonly clusterId: ClusterId
-  readonly calls: JoinedCalls
-  readonly waits: Pick<LockWaitReporter, 'start'>
-  readonly openMax: number
-  readonly timeoutMaxMs: number
+  readonly settings: JoiningSettings
+  readonly service: JoinedService
+  readonly calls: OpenCalls
   readonly isClosing: () => boolean
-  readonly logger: Logger
 }
 
 /**
@@ -80,72 +89,89 @@ export class CallAdmission {
    */
   admit(request: object, header: string | undefined, spend: (spent: string) => void): Admitted {
     if (header === undefined) return { kind: 'plain' }
-    const ticket = ticketOf(header)
-    if (ticket === undefined) {
-      const problem = header.startsWith(SPENT)
-        ? 'was forwarded by a service that had joined with it, so the call was refused; that service must call others with tx.fetch()'
-        : 'is malformed, so the call was refused; pass it on exactly as tx.fetch, tx.headers() or tx.call() created it'
-      const message = `the ticket (the header ${BRANCH_HEADER}) ${problem}`
-      return this.#refuse(400, 'JOIN_BAD_HEADER', message, undefined)
-    }
-    const admitted = this.#refusalFor(ticket) ?? this.#join(request, ticket)
-    if (admitted.kind === 'joined') spend(SPENT + header)
-    return admitted
+    const { settings, service, calls } = this.#parts
+    const ticket = readCallTicket(header, settings.secret)
+    if (ticket === 'malformed')
+      return this.#refuse(new JoinRefusedError('JOIN_BAD_HEADER', badHeader(header)), undefined)
+    const refusal = this.#refusalOf(ticket)
+    if (refusal !== undefined) return this.#refuse(refusal, ticket)
+    const joined = new JoinedTransaction(
+      { ...ticket, timeoutMs: Math.min(ticket.timeoutMs, settings.timeoutMaxMs) },
+      service,
+    )
+    calls.add(joined, header)
+    this.#byRequest.set(request, joined)
+    spend(SPENT + header)
+    return { kind: 'joined', joined }
   }
 
   /** The call whose ticket is `header`, which a request of this process carries. */
   holderOf(header: string): JoinedTransaction | undefined {
-    const ticket = ticketOf(header.startsWith(SPENT) ? header.slice(SPENT.length) : header)
-    if (ticket?.numbers[0] === undefined) return undefined
-    const joined = this.#parts.calls.find(ticket.txid, ticket.numbers[0])
-    return String(joined?.ticket.numbers) === String(ticket.numbers) ? joined : undefined
+    return this.#parts.calls.holderOf(header.startsWith(SPENT) ? header.slice(SPENT.length) : header)
   }
 
-  #refusalFor(ticket: CallTicket): RefusedCall | undefined {
-    const { clusterId, calls, openMax, isClosing } = this.#parts
-    const report = formatCallReport({ txid: ticket.txid, call: ticket.call, state: 'failed', branches: [] })
-    const refuse = (status: number, code: JoinRefusal, message: string) => this.#refuse(status, code, message, report)
-    if (ticket.cluster !== clusterId) {
-      const message = `the call belongs to a transaction of cluster ${ticket.cluster}, but this service belongs to cluster ${clusterId}`
-      return refuse(409, 'JOIN_WRONG_CLUSTER', message)
+  #refusalOf(ticket: ReadTicket): JoinRefusedError | undefined {
+    const { settings, service, calls, isClosing } = this.#parts
+    const { name, cluster, resources, openMax } = settings
+    const { recovery, written, expiresMs } = ticket
+    const refusal = (code: JoinRefusal, message: string): JoinRefusedError => new JoinRefusedError(code, message)
+    if (!ticket.isSigned)
+      return refusal(
+        'JOIN_UNAUTHORIZED',
+        'the ticket is not signed with a secret of this service; give both the same secret',
+      )
+    if (recovery === undefined ? ticket.cluster !== cluster : name === undefined) {
+      const own =
+        recovery !== undefined ? 'has no name' : cluster ? `belongs to cluster ${cluster}` : 'has no coordinators'
+      const caller = recovery === undefined ? `belongs to cluster ${ticket.cluster}` : 'has a deciding database'
+      return refusal(
+        'JOIN_WRONG_CLUSTER',
+        `the caller ${caller}, but this service ${own}; see the options of joining()`,
+      )
     }
-    if (ticket.timeoutMs === 0)
-      return refuse(409, 'JOIN_OVER', 'the transaction had already reached its deadline when the call was made')
-    if (isClosing()) return refuse(503, 'JOIN_BUSY', 'this instance is closing and accepts no more transactions')
+    const lateMs = service.clock.wallMs() - expiresMs
+    if (ticket.timeoutMs === 0 || lateMs >= 0) {
+      const message = `the transaction reached its deadline ${Math.max(0, Math.round(lateMs))} ms ago by this service's clock; raise its timeoutMs, or synchronize the clocks`
+      return refusal('JOIN_OVER', message)
+    }
+    if (recovery?.unreached.includes(service.name))
+      return refusal(
+        'JOIN_BUSY',
+        'the caller has not reached the endpoints of this service yet, so it could not end its branches',
+      )
+    if (recovery?.services.includes(service.name) === false)
+      return refusal(
+        'JOIN_UNKNOWN_SERVICE',
+        `the caller cannot reach the endpoints of "${name}"; ${unlistedService(name)}`,
+      )
+    if ((recovery === undefined ? resources : [service]).some((each) => written.includes(each.name))) {
+      const message =
+        'an earlier call of this transaction has written here, and this one could not see that. Do related work in one call, or pass { independent: true } if the calls use different rows'
+      return refusal('JOIN_WRITTEN', message)
+    }
+    if (isClosing()) return refusal('JOIN_BUSY', 'this instance is closing and accepts no more transactions')
     if (calls.size >= openMax)
-      return refuse(503, 'JOIN_BUSY', `this instance has reached its limit of ${openMax} open calls (openMax)`)
+      return refusal('JOIN_BUSY', `this instance has reached its limit of ${openMax} open calls (openMax)`)
     return undefined
   }
 
-  #join(request: object, ticket: CallTicket): Admitted {
-    const timeoutMs = Math.min(ticket.timeoutMs, this.#parts.timeoutMaxMs)
-    const joined = this.#parts.calls.join({ ...ticket, timeoutMs })
-    if (joined !== undefined) {
-      this.#parts.waits.start()
-      this.#byRequest.set(request, joined)
-      return { kind: 'joined', joined }
-    }
-    // Without a report, because the first call may still be running or have sent its report.
-    const message =
-      'this call was already received; if a proxy repeats requests, turn that off. If a handler calls its own process, use a function call instead'
-    return this.#refuse(409, 'JOIN_REPEATED', message, undefined)
-  }
-
-  /** @param report undefined if the caller must not conclude that nothing was done */
-  #refuse(status: number, code: JoinRefusal, message: string, report: string | undefined): RefusedCall {
-    this.#parts.logger.warn({ code }, message)
+  #refuse(error: JoinRefusedError, ticket: CallTicket | undefined): RefusedCall {
+    const { name: service, logger } = this.#parts.service
+    const { code, message, retryable } = error
+    logger.warn({ code }, message)
+    // An expired call may have been held up on its way.
+    const state = retryable || code === 'JOIN_OVER' ? 'transient' : 'permanent'
+    const report = ticket && formatCallReport({ ...ticket, state, service, branches: [], why: `${code}: ${message}` })
     const headers = { ...ANSWER_HEADERS, ...(report !== undefined && { [REPORT_HEADER]: report }) }
-    const error = new JoinRefusedError(code, message)
-    return { kind: 'refused', status, headers, body: JSON.stringify({ code, message }), error, report }
+    return { kind: 'refused', status: STATUSES[code], headers, body: JSON.stringify({ code, message }), error, report }
   }
 }
 
-function ticketOf(header: string): CallTicket | undefined {
-  try {
-    return parseCallTicket(header)
-  } catch {
-    return undefined
-  }
+function badHeader(header: string): string {
+  const problem = header.startsWith(SPENT)
+    ? 'was forwarded by a service that had joined with it, so the call was refused; that service must call others with tx.fetch()'
+    : 'is malformed, or from another release, so the call was refused; pass it on exactly as tx.fetch, tx.headers() or tx.call() of this release created it'
+  return `the ticket (the header ${BRANCH_HEADER}) ${problem}`
 }
 
 /** Marks the ticket in a request of Node.js. Hand-made requests may have no `rawHeaders`. */

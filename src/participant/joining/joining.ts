@@ -1,21 +1,19 @@
-import { awake, type Clock, parseClusterId, sleep, withPoints } from '../../base/index.ts'
+import { awake, type Clock, sleep } from '../../base/index.ts'
 import {
+  Background,
   type Carried,
-  type JoinedResource,
-  JoinedWork,
-  LockWaitReporter,
+  type ConcordatOptions,
+  checkFleet,
+  type JoinedService,
+  RemoteCoordinators,
   type Transaction,
 } from '../../client/index.ts'
-import { stopIntercepting } from '../../databases/sql/index.ts'
-import { joinedName } from '../../protocol/index.ts'
-import { JOINED_ACK_POINTS } from '../crash-points.ts'
-import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
-import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'
-import { type ParticipantSeams, participantSeams, randomFraction, randomIdBytes } from '../seams.ts'
+import { assertUsable, stopIntercepting } from '../../databases/sql/index.ts'
+import { type ParticipantSeams, participantSeams, randomFraction } from '../seams.ts'
+import { BranchEndpoints } from './branch-endpoints.ts'
 import { CallAdmission } from './call-admission.ts'
-import { JoinedBranchManager } from './joined-branch-manager.ts'
-import { JoinedCalls } from './joined-calls.ts'
 import {
+  type Doors,
   type ExpressMiddleware,
   type FastifyJoining,
   type FetchHandler,
@@ -26,66 +24,68 @@ import {
   type JoiningNodeHandler,
   joinNode,
 } from './middleware.ts'
-import { checkJoiningOptions, type JoiningOptions } from './options.ts'
+import { OpenCalls } from './open-calls.ts'
+import { checkJoiningOptions, type JoiningOptions, type JoiningSettings } from './options.ts'
+import { OverdueBranches } from './overdue-branches.ts'
 import { type JoinHandler, type JoinResult, type RunOptions, runCall } from './run-call.ts'
-import { SelfDeadlockDetector } from './self-deadlock-detector.ts'
 import { watchForwarding } from './watch-forwarding.ts'
-
-/** Random bytes in the process's participant names. */
-const INSTANCE_BYTES = 6
-
-/** Short intervals, because an unprepared branch keeps its locks until it is known that its transaction has ended. */
-const ENDPOINT_OPTIONS = { ...ENDPOINT_DEFAULTS, scanMs: 250, joinedAskMs: 1_000 }
 
 /** Lets a service join the transactions of its callers. Created by `joining`. */
 export class Joining {
-  readonly #work: JoinedWork
-  readonly #calls: JoinedCalls
-  /** One per database, because the participant name in its hello determines which branches it may vote for. */
-  readonly #endpoints = new Map<string, ConnectedEndpoint>()
-  readonly #admission: CallAdmission
-  readonly #selfDeadlocks: SelfDeadlockDetector
-  readonly #waits: LockWaitReporter
+  readonly #calls: OpenCalls
+  readonly #doors: Doors
+  readonly #overdue: OverdueBranches
+  readonly #background: Background
+  /** Only asked which databases it can end branches in. */
+  readonly #fleet: RemoteCoordinators | undefined
   readonly #closeTimeoutMs: number
   readonly #clock: Clock
-  readonly #stopWatching: (() => void) | undefined
+  readonly #releases: ((() => void) | undefined)[]
   #closing: Promise<void> | undefined
 
   /** @internal See `joining`. */
-  constructor(options: JoiningOptions, given: Partial<ParticipantSeams> = {}) {
+  constructor(settings: JoiningSettings, given: Partial<ParticipantSeams> = {}) {
     const seams = participantSeams(given)
-    const { clock } = seams
-    const { cluster, timeoutMaxMs, openMax, closeTimeoutMs, interceptRejections, logger } = checkJoiningOptions(options)
-    if (!interceptRejections) stopIntercepting()
-    const { resources } = options
-    const clusterId = parseClusterId(cluster)
-    this.#closeTimeoutMs = closeTimeoutMs
+    const { clock, network } = seams
+    const { name, secret: secrets, path, resources, coordinators, cluster, tls, token, logger } = settings
+    const shared = { clock, logger, resources, random: () => randomFraction(seams) }
+    if (!settings.interceptRejections) stopIntercepting()
+    if (cluster !== undefined) {
+      const { fleet } = checkFleet({
+        coordinators,
+        cluster,
+        tls,
+        token,
+        name: name ?? resources[0]!.name,
+      } as ConcordatOptions)
+      this.#fleet = new RemoteCoordinators({ ...fleet, ...shared, network })
+    }
+    this.#closeTimeoutMs = settings.closeTimeoutMs
     this.#clock = clock
-    this.#work = new JoinedWork(clock, () => randomFraction(seams), logger)
-    const instance = Buffer.from(randomIdBytes(seams)).toString('hex', 0, INSTANCE_BYTES)
-    const joinedResources = new Map<string, JoinedResource>()
-    for (const resource of resources) {
-      const name = joinedName(instance, resource.name)
-      const endpoint = new ConnectedEndpoint({ ...options, cluster, name, logger }, seams)
-      this.#endpoints.set(resource.name, endpoint)
-      const port = withPoints(endpoint.coordinators, JOINED_ACK_POINTS)
-      const ack = port.ack.bind(port)
-      const finisher = this.#work.finisher({ ack, abort: (request, timeoutMs) => port.abort(request, timeoutMs) })
-      joinedResources.set(resource.name, { participant: name, finisher, ack })
+    this.#calls = new OpenCalls(clock)
+    this.#background = new Background(shared)
+    this.#overdue = new OverdueBranches({ ...shared, overdueMs: settings.timeoutMaxMs })
+    const service: JoinedService = {
+      ...shared,
+      name: name ?? resources[0]!.name,
+      secret: secrets[0]!,
+      lockTimeoutMs: settings.lockTimeoutMs,
+      background: this.#background,
+      fleet: this.#fleet,
+      onEnd: (call) => {
+        this.#calls.delete(call)
+        if (call.ticket.recovery !== undefined && this.#closing === undefined) this.#overdue.start()
+      },
     }
     const isClosing = (): boolean => this.#closing !== undefined
-    const [first] = this.#endpoints.values()
-    const home = { resource: resources[0]!, coordinators: first!.coordinators }
-    const calls = new JoinedCalls(this.#work, joinedResources, home)
-    this.#calls = calls
-    const waits = new LockWaitReporter({ coordinators: first!.coordinators, clock, running: calls })
-    this.#waits = waits
-    this.#admission = new CallAdmission({ clusterId, calls, waits, openMax, timeoutMaxMs, isClosing, logger })
-    this.#selfDeadlocks = new SelfDeadlockDetector({ calls: () => calls.values(), clock, logger })
+    const admission = new CallAdmission({ settings, service, calls: this.#calls, isClosing })
+    const endpoints = name === undefined ? undefined : new BranchEndpoints({ ...shared, name, path, secrets })
+    this.#doors = { admission, endpoints }
+    this.#releases = resources.map((resource) => endpoints && resource.keepSpareSession?.())
     // A simulated process crashes without `close()`, and a subscription would keep it in memory.
-    if (given.network === undefined) this.#stopWatching = watchForwarding((ticket) => this.#admission.holderOf(ticket))
-    for (const [database, endpoint] of this.#endpoints)
-      endpoint.start(new JoinedBranchManager(calls, database), ENDPOINT_OPTIONS)
+    if (given.network === undefined) this.#releases.push(watchForwarding((ticket) => admission.holderOf(ticket)))
+    // A fleet reports its branches itself.
+    if (endpoints !== undefined) this.#overdue.start()
   }
 
   /**
@@ -96,32 +96,32 @@ export class Joining {
    * `c.req.raw`)
    */
   transaction(request: object): Transaction | undefined {
-    return this.#admission.joinedBy(request)?.tx
+    return this.#doors.admission.joinedBy(request)?.tx
   }
 
   /** For Express (and Connect): `app.use(joining.express())`, before the routes. */
   express(): ExpressMiddleware {
-    return (request, response, next) => void joinNode(this.#admission, request, response, next)
+    return (request, response, next) => void joinNode(this.#doors, request, response, next)
   }
 
   /** For Fastify: `app.register(joining.fastify())`, before the routes. */
   fastify(): FastifyJoining {
-    return fastifyJoining(this.#admission)
+    return fastifyJoining(this.#doors)
   }
 
   /** For Hono: `app.use(joining.hono())`, before the routes. */
   hono(): HonoMiddleware {
-    return honoMiddleware(this.#admission)
+    return honoMiddleware(this.#doors)
   }
 
-  /** For `node:http`: `createServer(joining.node((request, response) => …))`. */
-  node(handler: JoiningNodeHandler): JoiningNodeHandler {
-    return (request, response) => joinNode(this.#admission, request, response, () => handler(request, response))
+  /** For `node:http`: `createServer(joining.node((request, response) => …))`. Without a handler it serves only the endpoints. */
+  node(handler: JoiningNodeHandler = (_, response) => response.writeHead(404).end()): JoiningNodeHandler {
+    return (request, response) => joinNode(this.#doors, request, response, () => handler(request, response))
   }
 
   /** For every other framework with `Request` and `Response`. */
   fetch(handler: FetchHandler): FetchHandler {
-    return fetchJoining(this.#admission, handler)
+    return fetchJoining(this.#doors, handler)
   }
 
   /**
@@ -137,17 +137,25 @@ export class Joining {
    * }
    */
   run<T>(ticket: Carried, handler: JoinHandler<T>, options: RunOptions = {}): Promise<JoinResult<T>> {
-    return runCall(this.#admission, ticket, handler, options)
+    return runCall(this.#doors.admission, ticket, handler, options)
   }
 
-  /** The number of joined calls that have not ended. */
+  /** The number of joined calls that have not responded yet. */
   get openCount(): number {
     return this.#calls.size
   }
 
   /**
-   * Refuses new calls, waits up to `closeTimeoutMs` until the joined ones have ended, abandons the rest, and
-   * disconnects. The coordinators' resolver settles branches that are still prepared. Your pools stay open.
+   * Without a fleet: the age of the oldest branch that waits for a caller's decision, as of a look every 15 seconds, or 0. Export it as a
+   * metric.
+   */
+  get oldestInDoubtMs(): number {
+    return this.#overdue.oldestMs
+  }
+
+  /**
+   * Refuses new calls, waits up to `closeTimeoutMs` for the running ones and their hooks, and rolls back the rest. Other replicas or the
+   * coordinators end the prepared branches. Your pools stay open, and the endpoints answer as long as they are.
    */
   close(): Promise<void> {
     this.#closing ??= awake(this.#clock, () => this.#close())
@@ -159,18 +167,16 @@ export class Joining {
   }
 
   async #close(): Promise<void> {
-    const { background } = this.#work
     const dueMs = this.#clock.monotonicMs() + this.#closeTimeoutMs
-    // The endpoints' inquiries remove ended calls.
-    while (this.#calls.size > 0 && this.#clock.monotonicMs() < dueMs) await sleep(this.#clock, CLOSE_POLL_MS)
-    this.#selfDeadlocks.stop()
-    this.#waits.stop()
-    this.#stopWatching?.()
-    for (const joined of this.#calls.values()) joined.leave()
-    background.stop()
-    await background.idle(this.#closeTimeoutMs)
-    for (const joined of this.#calls.values()) joined.dispose()
-    await Promise.all([...this.#endpoints.values()].map((endpoint) => endpoint.close()))
+    const isBusy = (): boolean => this.#calls.size + this.#background.size > 0
+    while (isBusy() && this.#clock.monotonicMs() < dueMs) await sleep(this.#clock, CLOSE_POLL_MS)
+    for (const joined of this.#calls.all) joined.leave()
+    this.#calls.stop()
+    this.#overdue.stop()
+    this.#background.stop()
+    await this.#background.idle(this.#closeTimeoutMs)
+    for (const release of this.#releases) release?.()
+    await this.#fleet?.close()
   }
 }
 
@@ -178,16 +184,16 @@ const CLOSE_POLL_MS = 20
 
 /**
  * Lets a service join the transactions of its callers: the handler of a call with the header `concordat-tx` runs inside
- * the caller's transaction, and its work in these databases commits or aborts with it. The process needs no port for
- * the coordinators and stores nothing on disk. See docs/guides/services.md.
+ * the caller's transaction, and its work in these databases commits or aborts with it. The process keeps no state,
+ * so any number of replicas may share one address. See docs/guides/services.md.
  *
  * @param seams only for the simulator
- * @throws InvalidOptionsError, MalformedIdError
+ * @throws InvalidOptionsError; with `create`, ResourceMisconfiguredError and ResourceUnavailableError
  * @example
  * import { joining } from 'concordat/joining'
  * import express from 'express'
  *
- * const joins = await joining({ coordinators: ['10.0.0.1:7400'], cluster: 'trips', resources: [flights] })
+ * const joins = await joining({ name: 'flights', secret: process.env.CONCORDAT_SECRET, resources: [flights] })
  * const app = express()
  * app.use(joins.express())
  * app.post('/seats/:id', async (request, response) => {
@@ -197,6 +203,8 @@ const CLOSE_POLL_MS = 20
  *   response.sendStatus(rowCount === 1 ? 200 : 409)
  * })
  */
-export function joining(options: JoiningOptions, seams: Partial<ParticipantSeams> = {}): Promise<Joining> {
-  return Promise.resolve(new Joining(options, seams))
+export async function joining(options: JoiningOptions, seams: Partial<ParticipantSeams> = {}): Promise<Joining> {
+  const settings = checkJoiningOptions(options)
+  if (settings.create) for (const each of settings.resources) assertUsable(each.name, await each.check())
+  return new Joining(settings, seams)
 }

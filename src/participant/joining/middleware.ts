@@ -1,10 +1,18 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { JoinedTransaction } from '../../client/index.ts'
 import { BRANCH_HEADER, FAILED_STATUS } from '../../protocol/index.ts'
+import { answerNode, honoHandler } from '../http/frameworks.ts'
 import { headerOf } from '../http/service-messages.ts'
 import { REPORT_HEADERS, reportIn, withReport } from './add-report.ts'
+import type { BranchEndpoints } from './branch-endpoints.ts'
 import { type Admitted, type CallAdmission, spendInFetch, spendInNode } from './call-admission.ts'
 import { continueIn } from './continue-in.ts'
+
+/** What the middleware passes requests to. Only a service with a name has endpoints. */
+export interface Doors {
+  readonly admission: CallAdmission
+  readonly endpoints: BranchEndpoints | undefined
+}
 
 /** A handler for `http.createServer`. */
 export type JoiningNodeHandler = (request: IncomingMessage, response: ServerResponse) => unknown
@@ -53,14 +61,19 @@ export interface JoiningFastifyReply {
   code(status: number): JoiningFastifyReply
   header(name: string, value: string): JoiningFastifyReply
   send(body: string): unknown
+  hijack(): unknown
 }
 /** A plugin of Fastify. */
 export type FastifyJoining = (instance: JoiningFastifyInstance) => Promise<void>
 
 /** For Fastify. */
-export function fastifyJoining(admission: CallAdmission): FastifyJoining {
+export function fastifyJoining({ admission, endpoints }: Doors): FastifyJoining {
   const plugin: FastifyJoining = async (instance) => {
     instance.addHook('onRequest', async ({ raw }, reply) => {
+      if (endpoints?.serves(raw.url)) {
+        reply.hijack()
+        return answerEndpoint(endpoints, raw, reply.raw)
+      }
       const admitted = admitNode(admission, raw)
       if (admitted.kind === 'refused') {
         for (const [name, value] of Object.entries(admitted.headers)) reply.header(name, value)
@@ -92,8 +105,9 @@ export function fastifyJoining(admission: CallAdmission): FastifyJoining {
 }
 
 /** For Hono. */
-export function honoMiddleware(admission: CallAdmission): HonoMiddleware {
+export function honoMiddleware({ admission, endpoints }: Doors): HonoMiddleware {
   return async (context, next) => {
+    if (endpoints?.serves(context.req.raw.url)) return honoHandler(endpoints)(context)
     const { incoming } = (context.env ?? {}) as { readonly incoming?: IncomingMessage }
     const admitted = admitFetch(admission, context.req.raw, incoming)
     if (admitted.kind === 'refused') return new Response(admitted.body, admitted)
@@ -120,8 +134,9 @@ export function honoMiddleware(admission: CallAdmission): HonoMiddleware {
 }
 
 /** For every other framework with `Request` and `Response`. */
-export function fetchJoining(admission: CallAdmission, handler: FetchHandler): FetchHandler {
+export function fetchJoining({ admission, endpoints }: Doors, handler: FetchHandler): FetchHandler {
   return async (request) => {
+    if (endpoints?.serves(request.url)) return honoHandler(endpoints)({ req: { raw: request } })
     const admitted = admitFetch(admission, request)
     if (admitted.kind === 'refused') return new Response(admitted.body, admitted)
     if (admitted.kind === 'plain') return handler(request)
@@ -138,6 +153,15 @@ async function failure(joined: JoinedTransaction, error: unknown): Promise<Respo
   return new Response(null, { status: 500, headers: [...(await joined.answerThrown(error))] })
 }
 
+/** It rejects if the caller disconnects during the request, and then there is no caller to answer. */
+function answerEndpoint(
+  endpoints: BranchEndpoints,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<unknown> {
+  return answerNode(endpoints, request, response).catch(() => response.destroy())
+}
+
 function admitNode(admission: CallAdmission, request: IncomingMessage): Admitted {
   return admission.admit(request, headerOf(request.headers, BRANCH_HEADER), (spent) => spendInNode(request, spent))
 }
@@ -152,11 +176,12 @@ function admitFetch(admission: CallAdmission, request: Request, incoming?: Incom
 
 /** For `node:http` and Express. Refuses the call, or continues it inside its transaction. */
 export function joinNode(
-  admission: CallAdmission,
+  { admission, endpoints }: Doors,
   request: IncomingMessage,
   response: ServerResponse,
   proceed: () => unknown,
 ): unknown {
+  if (endpoints?.serves(request.url)) return answerEndpoint(endpoints, request, response)
   const admitted = admitNode(admission, request)
   if (admitted.kind === 'refused') {
     return response.writeHead(admitted.status, admitted.headers).end(admitted.body)

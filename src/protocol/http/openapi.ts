@@ -7,6 +7,8 @@ import {
   committedAnswer,
   contradictionAnswer,
   decisionRequest,
+  endedAnswer,
+  endedRequest,
   inDoubtAnswer,
   LIST_BYTES_MAX,
   listedBranch,
@@ -26,6 +28,8 @@ const SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   EndedOtherwise: contradictionAnswer,
   InDoubt: inDoubtAnswer,
   OpenBranch: listedBranch,
+  EndedRequest: endedRequest,
+  Ended: endedAnswer,
   Problem: problemAnswer,
 }
 
@@ -37,7 +41,7 @@ export function serviceOpenApi(): object {
       title: 'Concordat: a service that takes part in transactions',
       version: '1.0.0',
       description:
-        'What a service offers behind the URL that the coordinators’ configuration names. Coordinators follow no redirects, and accept only the responses described here as a vote or an acknowledgement. See docs/guides/services.md.',
+        'What a service offers behind the URL that the coordinators’ configuration names, or that an application with a deciding database gives to service(). They follow no redirects, and accept only the responses described here as a vote or an acknowledgement. See docs/guides/services.md.',
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
     },
     servers: [
@@ -69,13 +73,22 @@ export function serviceOpenApi(): object {
               in: 'query',
               required: true,
               schema: { type: 'string', pattern: CLUSTER_ID_PATTERN.source },
-              description: 'The cluster of the branches.',
+              description:
+                'The cluster of the branches. An application with a deciding database repeats it; a service may ignore those that are not its own.',
             },
           ],
           responses: {
             '200': openApiAnswer('InDoubt', `What has not ended, in at most ${LIST_BYTES_MAX} bytes.`),
             ...problems('409'),
           },
+        },
+      },
+      [SERVICE_PATHS.ended]: {
+        post: {
+          operationId: 'ended',
+          summary: 'Optional: confirms many commits at once. After a 404, the caller repeats each commit instead',
+          requestBody: openApiBody('EndedRequest'),
+          responses: { '200': openApiAnswer('Ended', 'What has not committed.'), ...problems('409') },
         },
       },
     },

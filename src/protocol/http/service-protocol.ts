@@ -1,11 +1,12 @@
 import * as z from 'zod'
 import {
-  BRANCHES_MAX,
+  BRANCH_NUMBERS,
   CLUSTER_ID_PATTERN,
   GID_PREFIX,
   PARTICIPANT_NAME_PATTERN,
   TXID_PATTERN,
 } from '../../base/index.ts'
+import { SERVICE_ASKED_MAX } from '../index.ts'
 
 /** The paths below a service's URL. An incompatible change needs a new version prefix. */
 export const SERVICE_PATHS = {
@@ -13,6 +14,7 @@ export const SERVICE_PATHS = {
   commit: '/v1/commit',
   abort: '/v1/abort',
   inDoubt: '/v1/in-doubt',
+  ended: '/v1/ended',
 } as const
 
 /** What a coordinator asks for. */
@@ -27,25 +29,24 @@ export const LIST_BYTES_MAX = 1024 * 1024
 export const LISTED_MAX = 1_000
 
 const unanchored = ({ source }: RegExp): string => source.slice(1, -1)
-/** The last part is a number below `BRANCHES_MAX`. */
 const GID_PATTERN = new RegExp(
-  `^${GID_PREFIX}${unanchored(CLUSTER_ID_PATTERN)}_${unanchored(TXID_PATTERN)}_([1-5]?[0-9]|6[0-3])$`,
+  `^${GID_PREFIX}${unanchored(CLUSTER_ID_PATTERN)}_${unanchored(TXID_PATTERN)}_(0|[1-9][0-9]{0,9})$`,
 )
 
 const txid = z.string().regex(TXID_PATTERN, 'expected a txid').describe('The transaction: a lower-case UUIDv7.')
 const branch = z
   .int()
   .min(0)
-  .max(BRANCHES_MAX - 1)
-  .describe('Which branch of the transaction; from 0.')
+  .max(BRANCH_NUMBERS - 1)
+  .describe('Which branch of the transaction: from 0 to 63, unless a service that joins has numbered it.')
 const gid = z
   .string()
   .regex(GID_PATTERN, 'expected a gid')
-  .describe('cdt_<cluster>_<txid>_<branch>, made of the other properties: at most 56 characters.')
+  .describe('cdt_<cluster>_<txid>_<branch>, made of the other properties: at most 64 characters.')
 const cluster = z
   .string()
   .regex(CLUSTER_ID_PATTERN, 'expected a cluster id')
-  .describe('The fleet of coordinators that asks.')
+  .describe('The fleet of coordinators, or the application with a deciding database, that asks.')
 const participant = z
   .string()
   .regex(PARTICIPANT_NAME_PATTERN, 'expected a name')
@@ -137,6 +138,7 @@ export const listedBranch = z
       .describe(
         'How long the coordinators leave the branch alone. Before PREPARE: what is left of the transaction’s time, plus ten seconds, also if the branch voted with its answer to the call. After PREPARE: 0.',
       ),
+    ageMs: z.number().optional().catch(undefined).describe('How long it has been prepared, if that is known.'),
   })
   .meta({ description: 'A branch that has not ended.' })
 
@@ -151,6 +153,29 @@ export const inDoubtAnswer = z
   })
   .meta({ description: 'All branches of the cluster that have not ended here.' })
 
+/** Asked before the decisions of these branches are deleted. */
+export const endedRequest = z
+  .object({
+    cluster,
+    participant,
+    gids: z.array(gid).max(SERVICE_ASKED_MAX).describe('Branches of committed transactions.'),
+    forgetBeforeMs: z
+      .int()
+      .min(0)
+      .describe('The caller has no decision left for a txid of this cluster from before this time, in ms since 1970.'),
+  })
+  .meta({ description: 'Asks whether committed branches have ended, so that their decisions can be deleted.' })
+
+export const endedAnswer = z
+  .object({
+    participant,
+    prepared: z.array(gid).describe('Those of the branches that are still prepared.'),
+    lost: z.array(gid).describe('Those that are neither prepared nor committed.'),
+  })
+  .meta({ description: 'All other branches have committed. It must not come from a standby.' })
+
+export type EndedRequest = z.output<typeof endedRequest>
+export type EndedAnswer = z.output<typeof endedAnswer>
 export type PrepareRequest = z.output<typeof prepareRequest>
 export type DecisionRequest = z.output<typeof decisionRequest>
 export type OpenBranchesAnswer = z.output<typeof inDoubtAnswer>

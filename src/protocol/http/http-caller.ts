@@ -1,5 +1,5 @@
-import { type Clock, parseJson, type TraceContext } from '../../../base/index.ts'
-import { credentialHeaders, type ServiceCredentials } from '../../../protocol/http/index.ts'
+import { type Clock, parseJson, type TraceContext } from '../../base/index.ts'
+import { credentialHeaders, type ServiceCredentials } from './credentials.ts'
 import {
   type HttpExchange,
   type HttpPlace,

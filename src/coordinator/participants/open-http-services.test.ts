@@ -2,16 +2,16 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
-import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
-import { memoryNetwork } from '../../../../lab/fakes/memory-network.ts'
-import { pemFile } from '../../../../lab/support/certificates/index.ts'
+import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
+import { memoryNetwork } from '../../../lab/fakes/memory-network.ts'
+import { pemFile } from '../../../lab/support/certificates/index.ts'
 import {
   type Answerer,
   right,
   rightBody,
   ScriptedService,
   send,
-} from '../../../../lab/support/coordinator/scripted-service.ts'
+} from '../../../lab/support/coordinator/scripted-service.ts'
 import {
   type BranchId,
   makeGid,
@@ -22,12 +22,12 @@ import {
   sleep,
   systemClock,
   type Txid,
-} from '../../../base/index.ts'
-import { checkCredentials, voteProof } from '../../../protocol/http/index.ts'
-import type { BranchRecord, Reply } from '../../../protocol/index.ts'
-import { dial, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../../protocol/wire/index.ts'
-import { configSchema } from '../../config/config.ts'
-import { CoordinatorServer } from '../../server/server.ts'
+} from '../../base/index.ts'
+import { checkCredentials, voteProof } from '../../protocol/http/index.ts'
+import type { BranchRecord, Reply } from '../../protocol/index.ts'
+import { dial, PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../protocol/wire/index.ts'
+import { configSchema } from '../config/config.ts'
+import { CoordinatorServer } from '../server/server.ts'
 
 const clusterId = parseClusterId('trips')
 const branch = parseBranchId(3)

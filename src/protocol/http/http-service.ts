@@ -6,31 +6,43 @@ import {
   parseGid,
   type TraceContext,
   type Txid,
-} from '../../../base/index.ts'
-import type { PreparedBranch } from '../../../databases/sql/index.ts'
+} from '../../base/index.ts'
+import { type CastVote, type Decision, ESCAPED_VOTE, voteToAbort } from '../index.ts'
+import { isVoteProof } from './credentials.ts'
+import { type HttpAnswer, HttpCaller, type HttpCallerOptions, HttpStatusError } from './http-caller.ts'
 import {
   abortedAnswer,
   BODY_BYTES_MAX,
   committedAnswer,
   contradictionAnswer,
   type DecisionRequest,
+  type EndedAnswer,
+  type EndedRequest,
+  endedAnswer,
   inDoubtAnswer,
-  isVoteProof,
   LIST_BYTES_MAX,
   type ListedBranch,
   type PrepareRequest,
   SERVICE_PATHS,
-  type ServiceCredentials,
   voteAnswer,
-} from '../../../protocol/http/index.ts'
-import { type CastVote, type Decision, ESCAPED_VOTE, voteToAbort } from '../../../protocol/index.ts'
-import { type HttpAnswer, HttpCaller, type HttpCallerOptions, HttpStatusError } from './http-caller.ts'
+} from './service-protocol.ts'
 
 /** The service's answer to a decision. */
 export type DecisionResult =
   | { readonly kind: 'done' }
   /** The branch had already ended against the decision; `none`: no instance of the service has a record of it. */
   | { readonly kind: 'endedOtherwise'; readonly found: 'committed' | 'aborted' | 'none' }
+
+/** A listed branch that may be settled now. See `PreparedBranch`. */
+interface DueBranch {
+  readonly gid: Gid
+  readonly cluster: ClusterId
+  readonly txid: Txid
+  readonly branch: BranchId
+  readonly ageMs: undefined
+  readonly isPromised: boolean
+  readonly isEarly?: boolean
+}
 
 /** One instance of a service: its URL and participant name. */
 export interface HttpServiceOptions extends HttpCallerOptions {
@@ -46,22 +58,27 @@ export class HttpService {
   readonly name: string
   readonly url: string
   readonly #clusterId: ClusterId
-  readonly #credentials: ServiceCredentials
+  readonly #options: HttpServiceOptions
   readonly #caller: HttpCaller
   /** The gids of the last list that have been seen prepared before they were due. Only an early vote looks so. */
   #early = new Set<string>()
 
-  constructor(options: HttpServiceOptions) {
+  constructor(options: HttpServiceOptions, caller = new HttpCaller(options)) {
     this.name = options.name
     this.url = options.url
     this.#clusterId = options.clusterId
-    this.#credentials = options.credentials
-    this.#caller = new HttpCaller(options)
+    this.#options = options
+    this.#caller = caller
+  }
+
+  /** The same service and connections, for the branches of another cluster. */
+  in(clusterId: ClusterId): HttpService {
+    return new HttpService({ ...this.#options, clusterId }, this.#caller)
   }
 
   /** Verifies the proof of this service's vote to commit that an application sent. */
   isVote(gid: Gid, proof: string): boolean {
-    return isVoteProof(this.#credentials, this.name, gid, proof)
+    return isVoteProof(this.#options.credentials, this.name, gid, proof)
   }
 
   /** Sends PREPARE. @throws Error if the answer is not a vote */
@@ -88,7 +105,7 @@ export class HttpService {
   }
 
   /** The branches that may be settled now. @throws Error without a valid list */
-  async inDoubt(): Promise<readonly PreparedBranch[]> {
+  async inDoubt(): Promise<readonly DueBranch[]> {
     const all = await this.list()
     const early = all.filter(({ gid, state, dueInMs }) => state === 'prepared' && (dueInMs > 0 || this.#early.has(gid)))
     this.#early = new Set(early.map(({ gid }) => gid))
@@ -96,18 +113,35 @@ export class HttpService {
   }
 
   /** All its open branches. @throws Error without a valid list */
-  async list(): Promise<readonly ListedBranch[]> {
-    const target = `${SERVICE_PATHS.inDoubt}?cluster=${encodeURIComponent(this.#clusterId)}`
+  async list(clusters: readonly ClusterId[] = [this.#clusterId]): Promise<readonly ListedBranch[]> {
+    const target = `${SERVICE_PATHS.inDoubt}?${clusters.map((cluster) => `cluster=${cluster}`).join('&')}`
     const answer = await this.#caller.ask({ method: 'GET', target, body: '', bytesMax: LIST_BYTES_MAX })
     const parsed = inDoubtAnswer.safeParse(answer.body)
-    if (answer.status !== 200 || !parsed.success) throw new Error(`it answered ${answer.status} without a list`)
-    const { participant, branches } = parsed.data
-    if (participant !== this.name) throw new Error(`it answers as ${participant}; correct its URL`)
-    return branches
+    if (answer.status !== 200) throw new HttpStatusError(answer.status, answer.body)
+    if (!parsed.success) throw new Error('it answered 200 without a list')
+    return this.#own(parsed.data).branches
+  }
+
+  /** @returns undefined if the service has no such endpoint. @throws Error without a valid answer */
+  async ended(gids: readonly Gid[], forgetBeforeMs: number): Promise<EndedAnswer | undefined> {
+    const request: EndedRequest = { cluster: this.#clusterId, participant: this.name, gids: [...gids], forgetBeforeMs }
+    const answer = await this.#post(SERVICE_PATHS.ended, request, undefined).catch((error: unknown) => {
+      if (!(error instanceof HttpStatusError && NO_SUCH_ENDPOINT.includes(error.status))) throw error
+    })
+    if (answer === undefined) return undefined
+    const parsed = endedAnswer.safeParse(answer.body)
+    if (answer.status !== 200) throw new HttpStatusError(answer.status, answer.body)
+    if (!parsed.success) throw new Error('it answered 200 without saying which branches have ended')
+    return this.#own(parsed.data)
   }
 
   close(): void {
     this.#caller.close()
+  }
+
+  #own<Answer extends { readonly participant: string }>(answer: Answer): Answer {
+    if (answer.participant !== this.name) throw new Error(`it answers as ${answer.participant}; correct its URL`)
+    return answer
   }
 
   #request(txid: Txid, branch: BranchId): DecisionRequest {
@@ -121,7 +155,7 @@ export class HttpService {
   }
 
   /** Checks a listed branch. @throws Error if it is inconsistent or belongs to another cluster */
-  #identify(listed: ListedBranch): PreparedBranch {
+  #identify(listed: ListedBranch): DueBranch {
     const identity = parseGid(listed.gid)
     if (identity?.cluster !== this.#clusterId)
       throw new Error(`it lists ${listed.gid}, which belongs to another cluster`)
@@ -143,6 +177,7 @@ export class HttpService {
 /** The fields that identify a branch in an answer. */
 type BranchNames = { readonly txid: string; readonly branch: number; readonly gid: string }
 
+const NO_SUCH_ENDPOINT: readonly number[] = [404, 405, 501]
 const ENDS = { commit: 'committed', abort: 'aborted' } as const
 
 function contradiction(request: DecisionRequest, { body }: HttpAnswer, decision: Decision): DecisionResult {

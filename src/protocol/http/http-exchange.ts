@@ -1,7 +1,7 @@
 import type { Agent, AgentOptions, ClientRequest, IncomingMessage } from 'node:http'
 import type { RequestOptions } from 'node:https'
-import { readAtMost, toError } from '../../../base/index.ts'
-import { TlsMaterial } from '../../../protocol/wire/index.ts'
+import { readAtMost, toError } from '../../base/index.ts'
+import { TlsMaterial } from '../wire/index.ts'
 
 export interface HttpRequest {
   readonly method: 'GET' | 'POST'

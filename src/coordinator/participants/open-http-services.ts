@@ -1,9 +1,8 @@
-import { type Clock, ConfigError, toError } from '../../../base/index.ts'
-import { serviceCredentialsOf } from '../../../protocol/http/index.ts'
-import { TlsMaterial } from '../../../protocol/wire/index.ts'
-import type { ServerConfig } from '../../config/index.ts'
-import type { HttpCallerOptions } from './http-caller.ts'
-import { HttpService } from './http-service.ts'
+import { type Clock, ConfigError, toError } from '../../base/index.ts'
+import type { HttpCallerOptions } from '../../protocol/http/index.ts'
+import { HttpService, serviceCredentialsOf } from '../../protocol/http/index.ts'
+import { TlsMaterial } from '../../protocol/wire/index.ts'
+import type { ServerConfig } from '../config/index.ts'
 
 /** One URL of a configured service. */
 export interface OpenedService {

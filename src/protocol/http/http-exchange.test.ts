@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { pemFile } from '../../../../lab/support/certificates/index.ts'
+import { pemFile } from '../../../lab/support/certificates/index.ts'
 import { NodeHttpExchange } from './http-exchange.ts'
 
 test('the authority of services is read again when its file changes', async () => {
