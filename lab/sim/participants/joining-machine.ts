@@ -7,6 +7,9 @@ import type { SimWorld } from '../kernel/world.ts'
 import { ParticipantMachine, type RunningProgram } from './machine.ts'
 import { tappedNetwork } from './tapped-network.ts'
 
+/** Applications sign their tickets with it. */
+export const TICKET_SECRET = 'the secret of the simulated bank'
+
 /** The options of a simulated instance of a service that joins its callers' transactions. */
 export interface JoiningMachineOptions<Work> {
   readonly name: string
@@ -60,7 +63,7 @@ async function open<Work>(
   })
   const { resource, handler } = program(process)
   const joins = await joining(
-    { coordinators: coordinators(), cluster: clusterId, resources: [resource] },
+    { coordinators: coordinators(), cluster: clusterId, resources: [resource], secret: TICKET_SECRET },
     { clock, network, randomFill, later },
   )
   const answer = async ({ headers, work }: JoiningCall<Work>): Promise<JoiningAnswer> => {
