@@ -38,7 +38,8 @@ export function open({ urls, callers }: { readonly urls: readonly string[]; read
   }
   return {
     /** A caller repeats an aborted transfer at once, so that the servers are measured and not the back-off. */
-    async run(isolation: Level, accounts: number, seconds: number): Promise<Stretch & { readonly aborts: number }> {
+    async run(level: Level, accounts: number, seconds: number): Promise<Stretch & { readonly aborts: number }> {
+      const isolation = level === 'serializable' ? { left: level, right: level } : level
       let aborts = 0
       const transfer = (): Promise<void> =>
         concordat

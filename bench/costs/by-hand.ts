@@ -38,7 +38,7 @@ export async function openRows({ pools: [left, right], log }: Shared): Promise<T
       from.release()
       to.release()
     }
-  const beginMarked = (gid: Gid): string => openingSql(gid, undefined)
+  const beginMarked = (gid: Gid): string => openingSql(gid, [{ text: 'BEGIN' }])
   return {
     byHand: transfer(
       () => 'BEGIN',

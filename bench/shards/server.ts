@@ -35,7 +35,7 @@ const SETTINGS = {
 /** For a thousand databases, which would take minutes to create otherwise. */
 const NOT_DURABLE = {
   postgres: { fsync: 'off' },
-  mariadb: { innodb_file_per_table: 'OFF', debug_no_sync: 'ON', innodb_flush_log_at_trx_commit: '2' },
+  mariadb: { innodb_file_per_table: 'OFF', debug_no_sync: 'ON', innodb_flush_method: 'nosync' },
 }
 
 /** A database server, as its administrator sees it. It starts with one database, which has the server's name. */

@@ -20,7 +20,7 @@ export interface Target extends Omit<Environment, 'urls'> {
 export const OWN_ENTRY = join(import.meta.dirname, '../../dist/exports')
 
 const INNODB = {
-  innodb_flush_log_at_trx_commit: '0',
+  innodb_flush_method: 'nosync',
   innodb_doublewrite: '0',
   sync_binlog: '0',
   // At REPEATABLE READ, an insert that is rolled back to a savepoint leaves a gap lock, on which programs deadlock.

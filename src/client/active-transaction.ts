@@ -227,7 +227,13 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     const mayUseReserved = !this.branches.some((each) => isBranchOf(each, resource))
     const options = this.isJoined
       ? { signal: this.signal, ...this.beginOptions(resource) }
-      : { signal: this.signal, mayStayUnprepared: true, mayUseReserved }
+      : {
+          signal: this.signal,
+          idleMsMax: this.idleMsMax,
+          mayStayUnprepared: true,
+          needsNoWitness: true,
+          mayUseReserved,
+        }
     if (this.abortCause !== undefined) throw this.abortCause
     const opened = new DatabaseBranch(
       branch,
@@ -313,6 +319,22 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     return databasesIn(this.branches).flatMap((each) => (mayWrite(each) === haveWritten ? each.resource : []))
   }
 
+  /**
+   * A database at `serializable` orders only its own transactions, and another participant may order two of them differently.
+   *
+   * @param next a participant that is about to get a branch
+   */
+  refusalOfIsolation(next?: Participant<unknown>): Error | undefined {
+    if (this.parts.isolation !== 'serializable' || this.branches.length < (next === undefined ? 2 : 1)) return undefined
+    const databases = databasesIn(this.branches).map(({ resource }) => resource.name)
+    if (next !== undefined && next.kind !== 'kv' && next.kind !== 'service') databases.push(next.name)
+    if (databases.length === 0) return undefined
+    const each = databases.map((name) => `${JSON.stringify(name)}: 'serializable'`).join(', ')
+    return new UnsupportedTransactionError(
+      `isolation: 'serializable' holds only inside one database, so with a second participant it would allow read skew and write skew. Use isolation: 'globally serializable', or if each database's own guarantee is enough, isolation: { ${each} }`,
+    )
+  }
+
   /** Only now, because the callback may have opened a tenant. The database that was meant has run at its default level. */
   #misspeltIsolation(): Error | undefined {
     const { isolation } = this.parts
@@ -346,7 +368,9 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
       this.#writes?.noteUse(known)
       return known
     }
-    const refusal = this.isJoined ? this.#refusalInCall(participant) : this.serializable?.refusalOf(participant)
+    const refusal = this.isJoined
+      ? this.#refusalInCall(participant)
+      : (this.serializable?.refusalOf(participant) ?? this.refusalOfIsolation(participant))
     if (refusal !== undefined) return refuse(refusal, this)
     const number = this.#numbers.take()
     if (number === undefined) return refuse(tooMany(), this)

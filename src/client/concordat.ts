@@ -161,6 +161,7 @@ export class Concordat {
           : new LogCommitter(committing, coordinators, txids),
       outcomes,
       deadlockDetection,
+      decisionTimeoutMs,
       deciders: deciding?.deciders,
       services: deciding?.services,
       secret: settings.secret?.[0],

@@ -37,20 +37,15 @@ test('embedded() commits over two databases, remembers the outcome over a restar
   expect(await trips.prepared()).toBe(0)
 })
 
-test('embedded() says at the first commit which database nothing was told of', async () => {
-  const warnings: string[] = []
-  const logger = {
-    debug() {},
-    info() {},
-    error() {},
-    warn: (_: object, message: string) => void warnings.push(message),
-  }
-  await using concordat = await Concordat.embedded({ data: join(folder, 'c'), resources: [trips.flights], logger })
-  await concordat.transaction(async (tx) => {
+test('embedded() prepares nothing if it could not end a branch after a crash', async () => {
+  await using concordat = await Concordat.embedded({ data: join(folder, 'c'), resources: [trips.flights] })
+  const booking = concordat.transaction(async (tx) => {
     await book(await tx.enlist(trips.flights), tx.txid)
     await book(await tx.enlist(trips.payments), tx.txid)
   })
-  expect(warnings).toEqual([expect.stringContaining(`"${trips.payments.name}" (they know: ${trips.flights.name})`)])
+  const message = expect.stringContaining(`"${trips.payments.name}" (they know: ${trips.flights.name})`)
+  await expect(booking).rejects.toMatchObject({ code: 'TXN_UNSUPPORTED', message })
+  await concordat.transaction(async (tx) => book(await tx.enlist(trips.payments), tx.txid))
 })
 
 test('a second process can not open the same directory', async () => {

@@ -18,9 +18,8 @@ import { DeadlockDetector } from '../coordinator/deadlock/index.ts'
 import { Resolver, type TenantServer, tenantDatabases } from '../coordinator/resolver/index.ts'
 import type { Resource } from '../databases/sql/index.ts'
 import type { CoordinatorClient, RecoverySource } from '../protocol/index.ts'
-import { databaseOf, tenantsName } from '../protocol/index.ts'
+import { tenantsName } from '../protocol/index.ts'
 import { nodeDisk } from '../wal/index.ts'
-import { UnconfiguredDatabases } from './connection/unconfigured-databases.ts'
 import { tenantsIn } from './deciding-database/options.ts'
 import { DEFAULTS } from './defaults.ts'
 import { CoordinatorUnavailableError } from './errors.ts'
@@ -97,15 +96,6 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCo
   resolver.start()
   const coordinators = localClient(coordinator, systemClock, deadlocks)
   const names = databases.map(({ name }) => name)
-  const unconfigured = new UnconfiguredDatabases(logger, 'Add it to `resources` of Concordat.embedded().')
-  const commit: CoordinatorClient['commit'] = (request) => {
-    const used = request.branches.flatMap((record) => databaseOf(record) ?? [])
-    unconfigured.warnAbout(
-      used.filter((name) => !names.includes(name)),
-      names,
-    )
-    return coordinators.commit(request)
-  }
   const servers = tenantServers.map(({ server }) => tenantsName(server))
   const recovery: RecoverySource = {
     get oldestInDoubtMs() {
@@ -120,7 +110,14 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCo
       })
     },
   }
-  return { ...coordinators, databases, tenantServers: async () => servers, recovery, commit, close }
+  return {
+    ...coordinators,
+    databases,
+    tenantServers: async () => servers,
+    configuredDatabases: async () => names,
+    recovery,
+    close,
+  }
 }
 
 /** The servers of a `Tenants` count as resources. @throws InvalidOptionsError */

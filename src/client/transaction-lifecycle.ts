@@ -12,9 +12,11 @@ import type { Decider } from './deciding-database/decider.ts'
 import type { Deciders } from './deciding-database/deciders.ts'
 import type { RemoteBranch } from './deciding-database/services/remote-branch.ts'
 import type { Services } from './deciding-database/services/services.ts'
+import { DEFAULTS } from './defaults.ts'
 import { TransactionAbortedError, type TransactionAbortReason } from './errors.ts'
 import type { Issuer, SharedIssuer } from './issuer.ts'
 import type { SerializableCall } from './serializable/serializable-call.ts'
+import { tenantOf } from './tenants/tenant.ts'
 import type { TransactionOptions } from './transaction.ts'
 import { nextTransactionState, type TransactionEvent, type TransactionState } from './transaction-state.ts'
 
@@ -25,6 +27,8 @@ export interface TransactionParts {
   /** Replaces `issuer` with a list of deciding databases. */
   readonly sharedIssuer?: SharedIssuer | undefined
   readonly timeoutMs: number
+  /** How long its commit may take after the deadline. */
+  readonly decisionTimeoutMs?: number
   /** The `signal` option of the caller. */
   readonly signal: AbortSignal | undefined
   readonly isolation?: TransactionOptions['isolation']
@@ -114,11 +118,15 @@ export abstract class TransactionLifecycle {
     return joined === undefined ? slot : executionIn(slot, joined.random())
   }
 
-  /** What calls between services need from a database's branch. */
-  beginOptions(resource: AnyResource<unknown>): BeginOptions | undefined {
+  /** The limit and the evidence of a database's branch, and what calls between services need from it. */
+  beginOptions(resource: AnyResource<unknown>): BeginOptions {
     const { joined, services, deciders } = this.#parts
-    if (joined !== undefined) return { detaches: true, lockWaitMs: joined.lockWaitMs }
-    return services?.all.length && deciders?.of(resource) !== undefined ? { showsRunning: true } : undefined
+    const { idleMsMax } = this
+    if (joined !== undefined) return { idleMsMax, detaches: true, lockWaitMs: joined.lockWaitMs }
+    // The deciding database has the commit row instead. Coordinators neither compare nor delete the rows of tenants.
+    const needsNoWitness = tenantOf(resource) === undefined ? resource.name === this.decideIn : deciders === undefined
+    const showsRunning = Boolean(services?.all.length) && deciders?.of(resource) !== undefined
+    return { idleMsMax, needsNoWitness, showsRunning }
   }
 
   /** Undefined unless this process ends the branches of that service. */
@@ -131,9 +139,10 @@ export abstract class TransactionLifecycle {
     return this.#parts.services?.of(service)?.failure
   }
 
-  /** Whether the caller asked for `serializable` for the whole transaction, and not for named databases. */
-  get asksSerializable(): boolean {
-    return this.#parts.isolation === 'serializable'
+  /** No branch of a process that still runs is idle for longer. */
+  get idleMsMax(): number {
+    const { timeoutMs, decisionTimeoutMs = DEFAULTS.decisionTimeoutMs } = this.#parts
+    return Math.ceil(timeoutMs + decisionTimeoutMs)
   }
 
   get serializable(): SerializableCall | undefined {

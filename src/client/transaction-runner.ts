@@ -38,6 +38,7 @@ export interface TransactionRunnerParts {
   readonly logger: Logger
   readonly outcomes: Pick<Outcomes, 'remember'>
   readonly deadlockDetection: boolean
+  readonly decisionTimeoutMs: number
   /** Undefined if coordinators decide. */
   readonly deciders: Deciders | undefined
   readonly services: Services | undefined
@@ -149,13 +150,14 @@ export class TransactionRunner {
     serializable: SerializableCall | undefined,
   ): ActiveTransaction {
     if (this.#isClosing) throw new ConcordatClosedError()
-    const { txids, clock, clusterId, deciders, services, secret } = this.#parts
+    const { txids, clock, clusterId, deciders, services, secret, decisionTimeoutMs } = this.#parts
     const { txid, issuer, sharedIssuer } = txids.next()
     const tx = new ActiveTransaction({
       txid,
       issuer,
       sharedIssuer,
       timeoutMs,
+      decisionTimeoutMs,
       signal,
       isolation,
       serializable,

@@ -5,6 +5,7 @@ export interface ResourceFromUrlOptions {
   readonly name: string
   /** See MysqlOptions and PostgresOptions. */
   readonly witness?: boolean | string
+  readonly allowUnflushed?: boolean
   /** Another database of the same server. Its name may be any string. */
   readonly database?: string | undefined
 }

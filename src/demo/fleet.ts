@@ -29,12 +29,11 @@ export function makeFleet(
 }
 
 function configOf({ flights, hotels, tickets }: Endpoints, ticketsSecret: string): object {
-  const witness = hotels.kind === 'mysql' ? { witness: true } : {}
   return {
     cluster: CLUSTER,
     resources: [
       { name: 'flights', kind: 'postgres', url: flights },
-      { name: 'hotels', kind: hotels.kind, url: hotels.url, ...witness },
+      { name: 'hotels', kind: hotels.kind, url: hotels.url },
     ],
     participants: [
       { name: 'payments' },

@@ -157,8 +157,7 @@ function roomsOf(hotels: HotelsPool): readonly [Resource<unknown>, ChangeRoom] {
     }
     return [resource, changeRoom]
   }
-  // In MySQL, only a witness row can prove how a dead application's branch ended.
-  const resource = mysql(hotels.pool, { name: 'hotels', witness: true })
+  const resource = mysql(hotels.pool, { name: 'hotels' })
   const changeRoom: ChangeRoom = async (tx, change, ...values) => {
     const [changed] = await (await tx.enlist(resource)).query(`update rooms set ${change}`, [...values])
     return 'affectedRows' in changed && changed.affectedRows === 1

@@ -6,10 +6,11 @@ import promiseMysql from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { has } from '../../lab/support/base/tags.ts'
-import { Concordat } from '../../src/client/index.ts'
+import type { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
+import { embeddedForAnyDatabase } from '../support/embedded.support.ts'
 
 /**
  * One PostgreSQL server with two databases, MariaDB where it is installed, and a Concordat. Every database has a table `notes`
@@ -139,7 +140,7 @@ export class AmbientWorld {
 
   async #prepare(): Promise<void> {
     await this.createTable('notes (what varchar(80) PRIMARY KEY)')
-    this.#concordat = await Concordat.embedded({ data: join(this.#folder, 'decisions'), cluster: 'ambient' })
+    this.#concordat = await embeddedForAnyDatabase({ data: join(this.#folder, 'decisions'), cluster: 'ambient' })
   }
 
   #closing<Pool extends { end(): Promise<unknown> }>(pool: Pool): Pool {

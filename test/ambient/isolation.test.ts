@@ -8,6 +8,7 @@ beforeAll(async () => {
 })
 afterAll(() => world?.close())
 
+const BOTH = { flights: 'serializable', payments: 'serializable' } as const
 const POSTGRES = "SELECT current_setting('transaction_isolation') AS level"
 test('isolation holds in every database, or in those that are named, and not for the next transaction', async () => {
   const { database: flights } = world.pg(1)
@@ -18,7 +19,9 @@ test('isolation holds in every database, or in those that are named, and not for
     return [rows[0]?.level, row?.level]
   }
   const { concordat } = world
-  expect(await concordat.transaction({ isolation: 'serializable' }, levels)).toEqual(['serializable', 'serializable'])
+  expect(await concordat.transaction({ isolation: BOTH }, levels)).toEqual(['serializable', 'serializable'])
+  const level = 'repeatable read'
+  expect(await concordat.transaction({ isolation: level }, levels)).toEqual([level, level])
   expect(await concordat.transaction({ isolation: { payments: 'repeatable read' } }, levels)).toEqual([
     'read committed',
     'repeatable read',
@@ -37,7 +40,7 @@ test("an ORM's own BEGIN may name the level that the transaction has; another on
     client.release()
     await payments.sql.begin('ISOLATION LEVEL SERIALIZABLE', (sql) => sql`SELECT 1`)
   }
-  await world.concordat.transaction({ isolation: 'serializable' }, begin)
+  await world.concordat.transaction({ isolation: BOTH }, begin)
   await expect(world.concordat.transaction(begin)).rejects.toMatchObject({
     code: 'BRANCH_STATEMENT_REFUSED',
     message: expect.stringContaining("transaction({ isolation: 'serializable' }, …)"),

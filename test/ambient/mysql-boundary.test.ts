@@ -18,7 +18,7 @@ import { delayWrites } from '../../lab/programs/delay-writes.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { eachProduct } from '../../lab/support/databases/products.ts'
 import { type Clock, type Gid, systemClock } from '../../src/base/index.ts'
-import { Concordat, type Transaction } from '../../src/client/index.ts'
+import type { Concordat, Transaction } from '../../src/client/index.ts'
 import { LocalDatabase } from '../../src/databases/local/local-database.ts'
 import { mysqlLocalDriver } from '../../src/databases/local/mysql-local.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
@@ -27,6 +27,7 @@ import { intercept, outside, PoolWatch } from '../../src/databases/sql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { outbox } from '../../src/exports/messages.ts'
 import { mysqlSend } from '../../src/workflows/sql-tables/mysql-send.ts'
+import { embeddedForAnyDatabase } from '../support/embedded.support.ts'
 
 const SCHEMA = `
   CREATE TABLE t (id int PRIMARY KEY, n int);
@@ -101,7 +102,7 @@ eachProduct((product) => {
     intercept(admin, 'query', (_args, send) => outside(send))
     await admin.query(SCHEMA)
     dataDir = mkdtempSync(join(tmpdir(), 'concordat-mysql-'))
-    concordat = await Concordat.embedded({ data: dataDir })
+    concordat = await embeddedForAnyDatabase({ data: dataDir })
   })
   beforeEach(async () => void (await admin.query('DELETE FROM t; DELETE FROM legacy')))
   afterAll(async () => {

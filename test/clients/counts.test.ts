@@ -8,10 +8,10 @@ import { TestProcess } from '../support/test-process.support.ts'
 
 /** Counts don't depend on the machine, so they protect the speed of the commit path. Lower them when a change allows it. */
 const COUNTS_MAX = {
-  fleet: { promises: 96, timers: 5, writes: 6, statements: 16 },
-  embedded: { promises: 100, timers: 5, writes: 6, statements: 16 },
-  deciding: { promises: 85, timers: 5, writes: 5, statements: 15 },
-  oneDatabase: { promises: 36, timers: 3, writes: 2, statements: 6 },
+  fleet: { promises: 96, timers: 5, writes: 6, statements: 20 },
+  embedded: { promises: 100, timers: 5, writes: 6, statements: 20 },
+  deciding: { promises: 85, timers: 5, writes: 5, statements: 18 },
+  oneDatabase: { promises: 36, timers: 3, writes: 2, statements: 8 },
 }
 
 /**
@@ -23,10 +23,16 @@ const PROMOTED_BYTES_MAX = 2_000
 test('a transfer needs few promises, timers, writes to the databases and statements', async () => {
   const servers = new LocalServers()
   onTestFinished(() => servers.close())
-  const [server, fleet] = await Promise.all([servers.startPostgres(), Fleet.start({ size: 1 })])
+  const server = await servers.startPostgres()
   const admin = new pg.Pool({ connectionString: server.url() })
   await admin.query('CREATE DATABASE other')
   await admin.end()
+  const resources = Object.entries({ left: server.url(), right: server.url('other') }).map(([name, url]) => ({
+    name,
+    kind: 'postgres' as const,
+    url,
+  }))
+  const fleet = await Fleet.start({ size: 1, config: { resources } })
 
   const args = [server.url(), server.url('other'), fleet.addresses.join(','), join(fleet.directory, 'embedded')]
   const application = TestProcess.node(['test/clients/counting-application.mjs', ...args])

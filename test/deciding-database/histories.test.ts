@@ -180,7 +180,8 @@ eachDialect()('%s decides', (driver) => {
 
   test.each(['read committed', 'serializable'] as const)(
     'D17: at %s, a replica that lost the answer to COMMIT does not take the outcome from a copy',
-    async (isolation) => {
+    async (level) => {
+      const isolation = { flights: level, hotels: level }
       const { app, server } = await start(driver)
       const first = new ReplicaProcess(app)
       await first.book(1, { isolation })

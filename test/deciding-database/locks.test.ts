@@ -79,7 +79,7 @@ eachDialect()('%s decides', (driver) => {
 
   test('serializable transactions on different rows get no conflicts from the decision tables', async () => {
     const app = await servers.deployment(driver)
-    const options = { isolation: 'serializable' } as const
+    const options = { isolation: { flights: 'serializable', hotels: 'serializable' } } as const
     const { txid, resume } = await new ReplicaProcess(app).stallAt('client.prepare.voted', booking(1), options)
     const other = new ReplicaProcess(app, { keepMs: 1_000 })
     await Promise.all([2, 3, 4].map((id) => other.book(id, options)))

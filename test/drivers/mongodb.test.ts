@@ -97,6 +97,16 @@ test('a cursor that outlives its transaction reads no more, but it and the clien
   await client.close()
 })
 
+test('a read without the session is refused if it would miss the transaction’s writes', async () => {
+  const { concordat, book, collection, orders } = await shops.open()
+  await book(1)
+  const rereading = concordat.transaction(async (tx) => {
+    await collection.deleteOne({ _id: 1 }, { session: await tx.enlist(orders) })
+    return collection.findOne({ _id: 1 })
+  })
+  await expect(rereading).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+})
+
 test('a read without the session gets one warning for its line, and none in outside()', async () => {
   const { book, collection } = await shops.open()
   const warnings = collectWarnings()

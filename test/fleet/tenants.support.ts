@@ -10,7 +10,6 @@ export interface TenantSetup {
   readonly port: number
   readonly user: string
   readonly decider: { readonly coordinators: readonly string[] } | { readonly data: string }
-  readonly witness?: true
   readonly hasServers?: false
 }
 
@@ -20,7 +19,7 @@ export function openDatabase(setup: Omit<TenantSetup, 'decider'>, database: stri
   const place = { host: '127.0.0.1', port: setup.port, user: setup.user, database }
   if (setup.kind === 'mysql') return mysql(mysql2.createPool({ ...place, connectionLimit: 2 }), { name })
   const pool = new pg.Pool({ ...place, max: 2 }).on('error', () => {})
-  return postgres(pool, { name, witness: setup.witness ?? false })
+  return postgres(pool, { name })
 }
 
 /** An application with a database for each tenant, on the server of `eu`. */

@@ -142,8 +142,6 @@ describe('tenants in PostgreSQL', { tags: ['slow'] }, () => {
     await application.credit(names)
     await using serverless = await tenantApplication({ ...setup, hasServers: false })
     await expect(serverless.credit(names)).rejects.toMatchObject(refusal('no option servers'))
-    await using witnessed = await tenantApplication({ ...setup, witness: true })
-    await expect(witnessed.credit(names)).rejects.toMatchObject(refusal('witness'))
     expect([await server.prepared(), await server.balances(names)]).toEqual([0, [2, 1]])
   })
 

@@ -83,6 +83,8 @@ test('a program without our client moves money between two databases, and reads 
   await moveAndPrepare(tx)
   expect(await commit(tx)).toEqual({ status: 200, body: { txid: tx.txid, outcome: 'committed' } })
   expect(await balances()).toEqual([90, 110])
+  const witness = await clients.south.query('select from concordat_witness where gid = $1', [`cdt_test_${tx.txid}_1`])
+  expect(witness.rowCount).toBe(1)
 
   // A repeat gets the same answer, and an abort can't undo it.
   expect(await commit(tx)).toMatchObject({ status: 200 })
@@ -95,7 +97,7 @@ test('PREPARE TRANSACTION in a failed transaction rolls back without an error, a
   const tx = await begin()
   await moveAndPrepare(tx, ['south'])
   await clients.north.query('select 1 / 0').catch(() => {})
-  const answered = await clients.north.query(tx.branches[0]!.prepare[0]!)
+  const answered = await clients.north.query(tx.branches[0]!.prepare.at(-1)!)
   expect(answered.command, 'the trap').toBe('ROLLBACK')
   expect(await commit(tx)).toMatchObject({
     status: 409,
@@ -193,12 +195,12 @@ test('the gateway refuses a request as invalid if and only if its OpenAPI docume
   }
 })
 
-test('MariaDB commits a branch once the connection that prepared it is closed', { tags: ['mariadb'] }, async () => {
+test('a commit in MariaDB is confirmed only when it is visible and durable', { tags: ['mariadb'] }, async () => {
   const server = await servers.startMariadb()
   const [port = 0] = await freePorts(1)
   const resources = [
     { name: 'north', kind: 'postgres' as const, url: urls.get('north')! },
-    { name: 'east', kind: 'mysql' as const, url: server.url(), witness: true },
+    { name: 'east', kind: 'mysql' as const, url: server.url() },
   ]
   await Fleet.start({ size: 1, config: { resources, http: { listen: `127.0.0.1:${port}` } } })
   await listening(`http://127.0.0.1:${port}`)
@@ -215,7 +217,21 @@ test('MariaDB commits a branch once the connection that prepared it is closed', 
   const reader = await mysql2.createConnection(server.url())
   const [rows] = await reader.query('select id from notes')
   const [witnesses] = await reader.query('select gid from concordat_witness')
-  await reader.end()
   expect(rows).toEqual([{ id: 1 }])
-  expect(witnesses, 'asked for, the branch leaves its witness').toEqual([{ gid: `cdt_test_${tx.txid}_0` }])
+  expect(witnesses).toEqual([{ gid: `cdt_test_${tx.txid}_0` }])
+
+  const commitAfter = async (id: number, letGo: 'end' | 'reset') => {
+    const { txid, branches } = (await post(api, { participants: ['east'] })).body as unknown as Begun
+    const session = await mysql2.createConnection(server.url())
+    onTestFinished(() => session.destroy())
+    for (const sql of [...branches[0]!.begin, `insert into notes values (${id})`, ...branches[0]!.prepare])
+      await session.query(sql)
+    await session[letGo]()
+    return post(`${api}/${txid}/commit`, { branches })
+  }
+  // A reset is the first step of closing, after which MariaDB ignores an XA COMMIT.
+  expect(await commitAfter(2, 'reset')).toMatchObject({ status: 503, body: { outcome: 'unknown', retryable: true } })
+  await reader.query('set global innodb_flush_log_at_trx_commit = 0')
+  expect(await commitAfter(3, 'end')).toMatchObject({ status: 409, body: { outcome: 'aborted' } })
+  await reader.end()
 })

@@ -7,9 +7,10 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect } from 'vitest'
-import { Concordat, type TransactionOptions } from '../../src/client/index.ts'
+import type { Concordat, TransactionOptions } from '../../src/client/index.ts'
 import { type PostgresDatabase, postgres } from '../../src/databases/postgres/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
+import { embeddedForAnyDatabase } from '../support/embedded.support.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 
 type Server = 'postgres' | 'mariadb'
@@ -32,7 +33,7 @@ export function ormWorld() {
     await pool.query('CREATE TABLE notes (what text PRIMARY KEY)')
     other = postgres(pool, { name: 'second' })
     data = mkdtempSync(join(tmpdir(), 'concordat-orms-'))
-    concordat = await Concordat.embedded({ data })
+    concordat = await embeddedForAnyDatabase({ data })
   })
   afterAll(async () => {
     await concordat?.close()

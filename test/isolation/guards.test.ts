@@ -163,8 +163,7 @@ describeEach(SETUPS, ({ product }, index) => tagsOf(product, index === 0))(
         expect([await count(guests, 'legacy'), logged]).toEqual([1, []])
       })
 
-      test('without PROCESS, a branch that begins with a write and changes no row is prepared, with one warning', async () => {
-        const warnings = watchWarnings()
+      test('without PROCESS, a branch that begins with a write and changes no row is refused', async () => {
         await guests.direct('CREATE USER modest')
         await guests.direct('GRANT ALL ON app.* TO modest')
         await guests.direct('GRANT XA_RECOVER_ADMIN ON *.* TO modest')
@@ -173,10 +172,8 @@ describeEach(SETUPS, ({ product }, index) => tagsOf(product, index === 0))(
         const modest = mysql(pool, { name: 'guests', witness })
         const [write, lock] = [() => modest.query(NO_CHANGE), () => modest.query(SHARE)]
         await expectGuard([lock, write])
-        await book([write, lock])
-        await book([write, lock])
-        expect(coordinators.commits.map(({ branches }) => branches.length)).toEqual([1, 2, 2])
-        expect(warnings()).toEqual([expect.stringMatching(/"guests".*PROCESS/)])
+        await expect(book([write, lock])).rejects.toThrow(/"guests".*PROCESS/)
+        expect(coordinators.commits.map(({ branches }) => branches.length)).toEqual([1])
       })
     }
 
@@ -218,21 +215,22 @@ describeEach(SETUPS, ({ product }, index) => tagsOf(product, index === 0))(
     })
 
     if (product === 'MariaDB')
-      test('a share lock of a branch that wrote gets one warning', async () => {
-        const warnings = watchWarnings()
+      test('a share lock of a branch that wrote is refused, unless that is the only branch', async () => {
         await concordat.transaction(() => guests.query(WRITE).then(() => guests.query(SHARE)))
-        expect(warnings(), 'with one database').toEqual([])
-        await book([SHARE, WRITE])
-        await book([WRITE, SHARE])
-        expect(warnings()).toEqual([expect.stringMatching(/"guests".*share locks.*FOR UPDATE.*serializable/)])
+        const advice = /"guests".*share locks.*FOR UPDATE.*serializable/
+        await expect(book([SHARE, WRITE])).rejects.toThrow(advice)
+        await expect(book([WRITE, SHARE])).rejects.toThrow(advice)
+        expect([coordinators.commits, await count(flights, 'bookings')]).toEqual([[], 0])
       })
 
     test.each([
       ['in the locking statement', ['SELECT audited() FROM guests WHERE id = 1 LOCK IN SHARE MODE']],
       ['behind a view, before the lock', ['SELECT * FROM audited_view', SHARE]],
       ['in an UPDATE that reports no change', ['UPDATE guests SET id = audited() WHERE id = 1', SHARE]],
-    ])('a branch in which a function wrote %s is prepared, and follows the decision', async (_name, steps) => {
-      watchWarnings()
+    ])('a branch in which a function wrote %s is prepared, and follows the decision', async (_name, shared) => {
+      // MariaDB would release a share lock.
+      const steps =
+        product === 'MySQL' ? shared : shared.map((step) => step.replace('LOCK IN SHARE MODE', 'FOR UPDATE'))
       await book(steps)
       expect(coordinators.commits[0]?.branches).toMatchObject([{ participant: 'guests' }, { participant: 'flights' }])
       coordinators.onCommit = ({ txid }) =>

@@ -139,7 +139,11 @@ export class Actor {
   }
 
   async #run(): Promise<void> {
-    const { concordat, isolation } = this.#setting
+    const { concordat, databases, isolation: level } = this.#setting
+    const isolation =
+      level === 'globally serializable'
+        ? level
+        : Object.fromEntries(databases.map(({ resource }) => [resource.name, level]))
     try {
       await concordat.transaction({ isolation }, ({ txid }) => this.#runSteps(txid))
       this.hasCommitted = true

@@ -48,7 +48,9 @@ function open(url: string, index: number) {
 const databases = order.urls.map(open)
 const resources = databases.map(({ resource }) => resource)
 const logger = { debug() {}, info() {}, warn() {}, error() {} }
-const options = { isolation: order.isolation, timeoutMs: 2_000, logger }
+const eachSerializable = Object.fromEntries(resources.map(({ name }) => [name, 'serializable' as const]))
+const isolation = order.isolation === 'serializable' ? eachSerializable : order.isolation
+const options = { isolation, timeoutMs: 2_000, logger }
 const concordat =
   order.mode === 'embedded'
     ? await Concordat.embedded({ data: order.dataDir, resources, ...options })

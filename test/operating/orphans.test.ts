@@ -74,7 +74,7 @@ async function leaveHalf(cluster: string, txid: Txid): Promise<string> {
 }
 
 test('P9: a fleet that lost its directory leaves the old log’s branch alone, reports it, and lets an operator end it', async () => {
-  const fleet = await Fleet.start({ size: 1 })
+  const fleet = await Fleet.start({ size: 1, config: { resources: configured() } })
   const { book } = databases()
   const concordat = new Concordat({ coordinators: fleet.addresses, logger: { ...silentLogger } })
   onTestFinished(() => concordat.close())
@@ -85,11 +85,10 @@ test('P9: a fleet that lost its directory leaves the old log’s branch alone, r
   const branches = NAMES.map((name, at) => votedBranch(at, name))
   const reply = await port.commit({ clusterId: asCluster('test'), txid, timeoutMs: 30_000, branches })
   expect(reply).toMatchObject({ outcome: { kind: 'committed' } })
-  const gid = await leaveHalf('test', txid)
 
   await fleet.kill(1)
+  const gid = await leaveHalf('test', txid)
   rmSync(fleet.dataOf(1), { recursive: true })
-  fleet.rewrite(1, { resources: configured() })
   fleet.start(1)
   await until('the leader warns', () => fleet.logOf(1).includes(`1 prepared branch is orphaned. ${gid} in hotels`))
   expect([

@@ -4,11 +4,12 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { onTestFinished } from 'vitest'
-import { Concordat } from '../../src/client/index.ts'
+import type { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { embeddedForAnyDatabase } from '../support/embedded.support.ts'
 import { scratchFolder } from '../support/fixtures.support.ts'
 
 export type Driver = 'pg' | 'postgres.js' | 'MariaDB' | 'MySQL'
@@ -47,7 +48,7 @@ export class TableServers {
   #schemas = 0
 
   async start(): Promise<void> {
-    this.concordat = await Concordat.embedded({ data: join(this.#folder, 'log'), cluster: 'tables' })
+    this.concordat = await embeddedForAnyDatabase({ data: join(this.#folder, 'log'), cluster: 'tables' })
   }
 
   async close(): Promise<void> {

@@ -95,6 +95,10 @@ export class Servers {
     this.all.push(server)
     return server
   }
+
+  hasClaim(txid: Txid): boolean {
+    return isClaimedIn(this.flights.rows(CLAIM_TABLE), txid)
+  }
 }
 
 function emptyTables(id: string): Contents {
@@ -106,7 +110,11 @@ function emptyTables(id: string): Contents {
 }
 
 function isUndecidedIn(contents: Contents, txid: Txid): boolean {
+  return isClaimedIn(contents[CLAIM_TABLE]!, txid) && !contents[DECISION_TABLE]!.some(({ key }) => key === txid)
+}
+
+function isClaimedIn(claims: readonly Row[], txid: Txid): boolean {
   const covers = ({ issuer, fromMs, beforeMs }: Row): boolean =>
     issuer === issuerOf(txid) && Number(fromMs) <= txidTimeMs(txid) && txidTimeMs(txid) < Number(beforeMs)
-  return contents[CLAIM_TABLE]!.some(covers) && !contents[DECISION_TABLE]!.some(({ key }) => key === txid)
+  return claims.some(covers)
 }

@@ -135,7 +135,7 @@ export class DecidingWorld {
     // The limit `prepare-below-watermark` of the model.
     const isLate =
       !oracle.isCommitted(txid) && txidTimeMs(txid as Txid) < Number(servers.flights.rows(META_TABLE)[0]?.watermarkMs)
-    if (!servers.hasForked && !isLate)
+    if (!servers.hasForked && !(isLate && servers.hasClaim(txid as Txid)))
       return world.fail('P7', `${txid} is ${reason} in ${resource}, although no history was lost`)
     world.mark(`deciding: an operator ends a branch, ${reason}`)
     const { database } = servers.all.find(({ name }) => name === resource)!

@@ -1,4 +1,4 @@
-import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../../base/index.ts'
+import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost } from '../../base/index.ts'
 import type { Decision, Reply } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import type { Background } from '../background.ts'
@@ -38,7 +38,6 @@ export interface CommitterParts {
  */
 export abstract class Committer {
   protected readonly parts: CommitterParts
-  #hasWarned = false
 
   constructor(parts: CommitterParts) {
     this.parts = parts
@@ -82,26 +81,10 @@ export abstract class Committer {
     if (second === undefined && hasSession(only) && tx.calls === undefined)
       return tracing.step('commit', tx.txid, only.record.participant, () => this.commitOnePhase(tx, only))
     refuseUnpreparable(tx)
-    this.#warnOfIsolation(tx)
+    // The branches of joined services are not enlisted.
+    const refusal = tx.refusalOfIsolation()
+    if (refusal !== undefined) throw refusal
     return this.commitInTwoPhases(tx)
-  }
-
-  /**
-   * PostgreSQL's SERIALIZABLE reads from a snapshot and checks only its own conflicts, so it can order two transactions differently from
-   * another participant. InnoDB and the key-value store lock what they read, which gives all of them one order.
-   */
-  #warnOfIsolation({ txid, asksSerializable, branches }: ActiveTransaction): void {
-    if (!asksSerializable || this.#hasWarned) return
-    const name = databasesIn(branches).find(({ resource }) => resource.kind === 'postgres')?.resource.name
-    if (name === undefined) return
-    this.#hasWarned = true
-    warn(
-      this.parts.logger,
-      { txid, resource: name },
-      `isolation: 'serializable' holds inside the PostgreSQL database "${name}", but not across it and other participants: ` +
-        "read skew and write skew are possible. isolation: 'globally serializable' prevents them; see docs/concepts/isolation.md. " +
-        `If each database's own guarantee is enough, name the databases: isolation: { ${name}: 'serializable', … }.`,
-    )
   }
 
   protected finish(tx: ActiveTransaction, decision: Decision): Promise<void> {

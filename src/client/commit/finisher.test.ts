@@ -91,13 +91,15 @@ test('branches commit in the order: rows, rows with locks, messages, locks', asy
   expect(told).toEqual(['rows', 'rowsAndLocks', 'messages', 'locks'].flatMap((name) => [name, 'answered']))
 })
 
-test("isolation: 'serializable' gets one warning if PostgreSQL is not the only participant, and none if it names the databases", async () => {
+test("isolation: 'serializable' is refused at the second participant, unless it names the databases", async () => {
   await concordat.transaction({ isolation: 'serializable' }, (tx) => tx.enlist(first))
   await concordat.transaction({ isolation: { first: 'serializable', second: 'serializable' } }, both)
-  expect(warnings).toEqual([])
-  await concordat.transaction({ isolation: 'serializable' }, both)
-  await concordat.transaction({ isolation: 'serializable' }, both)
-  expect(warnings).toEqual([expect.stringMatching(/holds inside the PostgreSQL database "first".*write skew/)])
+  const ignoring = concordat.transaction({ isolation: 'serializable' }, (tx) => both(tx).catch(() => {}))
+  expect(await failure(ignoring)).toMatchObject({
+    code: 'TXN_UNSUPPORTED',
+    message: expect.stringMatching(/'globally serializable'.*\{ "first": 'serializable', "second": 'serializable' \}/),
+  })
+  expect([coordinators.commits.length, warnings]).toEqual([1, []])
 })
 
 describe('votes', () => {

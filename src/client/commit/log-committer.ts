@@ -19,6 +19,7 @@ import { Committer, type CommitterParts } from './committer.ts'
 import { noteVotedEscape } from './escapes.ts'
 import { ATTEMPTS_MAX, type TransactionBranches } from './finisher.ts'
 import { GroupCommit } from './group-commit.ts'
+import { KnownDatabases } from './known-databases.ts'
 import { assertTenantsRecoverable, isInTenant, recordOf } from './tenant-branches.ts'
 
 /**
@@ -37,11 +38,13 @@ export class LogCommitter extends Committer {
   readonly #coordinators: CoordinatorClient
   readonly #txids: TxidSource
   readonly #groupCommit: GroupCommit
+  readonly #databases: KnownDatabases
 
   constructor(parts: CommitterParts, coordinators: CoordinatorClient, txids: TxidSource) {
     super(parts)
     this.#coordinators = coordinators
     this.#txids = txids
+    this.#databases = new KnownDatabases(coordinators)
     this.#groupCommit = new GroupCommit(parts.clock)
   }
 
@@ -53,6 +56,8 @@ export class LogCommitter extends Committer {
     // A transaction that is still unclaimed has only read.
     if (tx.branches.some(isInTenant) && tx.isClaimed)
       await tx.unlessAborted(assertTenantsRecoverable(tx, coordinators, this.decisionWaitMs(tx)))
+    if (tx.isClaimed && this.#databases.needsCheck(tx))
+      await tx.unlessAborted(this.#databases.check(tx, this.decisionWaitMs(tx)))
     hit('client.prepare.before', txid)
     const fromMs = groupCommit.preparing()
     const votes = this.prepareDatabases(tx, databasesIn(tx.branches))

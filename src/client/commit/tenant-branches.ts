@@ -48,7 +48,5 @@ function obstacleOf({ resource }: DatabaseBranch, servers: readonly string[]): s
     return 'its Tenants has no option servers. Give it a database on each server, with the name that the coordinators know'
   if (!servers.includes(tenantsName(server)))
     return `they don't look for tenants on the server of "${server.name}". Set tenants: true for that resource on every coordinator, and upgrade those that don't know the key; or add the Tenants to resources of Concordat.embedded()`
-  if (resource.kind === 'postgres' && resource.inDoubt.witnesses !== undefined)
-    return 'they neither compare nor delete its witness rows. Open it without the option witness'
   return undefined
 }

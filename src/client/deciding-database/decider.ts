@@ -4,12 +4,16 @@ import {
   type DecisionStore,
   HIDDEN_TIMELINE,
   type History,
+  ResourceMisconfiguredError,
   type StoreState,
 } from '../../databases/sql/index.ts'
 import { type ClaimReply, type ClaimRequest, ISSUER_TAKEN, type Refusal } from '../../protocol/index.ts'
 import { callerClusterOf, DECIDING_CLUSTER, namedClusterOf } from './clusters.ts'
 import { Decisions, isSame } from './decisions.ts'
 import type { DecidingParts } from './options.ts'
+
+const HIDES_TIMELINE =
+  'it hides its timeline, so a failover that loses decisions would go unnoticed. Grant EXECUTE on pg_control_system(), pg_current_wal_insert_lsn() and pg_walfile_name() to this user, and restart the application. If no failover can lose a commit, set the option synchronousFailover instead.'
 
 export interface DeciderParts extends DecidingParts {
   readonly isClosed: () => boolean
@@ -95,6 +99,9 @@ export class Decider {
       mayHaveWritten ||= state === undefined
       if (state === undefined) throw new Error(`"${this.database.name}" did not answer within ${timeoutMs} ms`)
       if (state === 'taken') return ISSUER_TAKEN
+      // P9: after a failover that goes unnoticed, recovery would presume the abort of a transaction whose commit row was lost.
+      if (state.history.timeline === HIDDEN_TIMELINE && !settings.synchronousFailover)
+        throw new ResourceMisconfiguredError(this.database.name, HIDES_TIMELINE)
       this.#noteState(state)
       return {
         kind: 'claimed',
@@ -116,10 +123,6 @@ export class Decider {
     const { synchronousFailover } = settings
     const [before, resource] = [this.#state, this.database.name]
     this.#state = state
-    if (before === undefined && state.history.timeline === HIDDEN_TIMELINE && !synchronousFailover) {
-      const message = `"${resource}" does not reveal its history, so a failover that loses decisions would go unnoticed. If its failover is synchronous, set the option synchronousFailover`
-      warn(logger, { resource }, message)
-    }
     if (before === undefined || isSame(before.history, state.history)) return
     if (synchronousFailover && before.history.tables === state.history.tables) return
     const message = `"${resource}" has failed over, or its decision tables were restored or recreated, so decisions may be lost. Check for branches in doubt with concordat in-doubt --decide-in`

@@ -45,6 +45,13 @@ function readResources(given: readonly z.input<typeof resource>[] | string): unk
 
 const participantName = z.string().refine(isParticipantName, `expected ${PARTICIPANT_NAME_RULE}`)
 
+const optionalFlag = z
+  .preprocess(
+    (given: boolean | string | undefined) => (typeof given === 'string' ? (parseBoolean(given) ?? given) : given),
+    z.boolean('expected true or false').optional(),
+  )
+  .optional()
+
 const resource = z.strictObject({
   name: participantName,
   kind: z
@@ -68,12 +75,9 @@ const resource = z.strictObject({
     )
     .optional(),
   /** Whether applications open other databases of its server with `Tenants`. */
-  tenants: z
-    .preprocess(
-      (given: boolean | string | undefined) => (typeof given === 'string' ? (parseBoolean(given) ?? given) : given),
-      z.boolean('expected true or false').optional(),
-    )
-    .optional(),
+  tenants: optionalFlag,
+  /** Whether the gateway commits in a MySQL or MariaDB that does not flush each commit. */
+  allowUnflushed: optionalFlag,
 })
 
 /** A participant's name, or an object with its settings. */

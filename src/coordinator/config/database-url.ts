@@ -87,19 +87,22 @@ function escaped(text: string): string {
 }
 
 /**
- * The configured witness table, quoted and qualified with its database, because an application's session may have
- * another default database. Undefined if none is configured.
+ * The witness table, quoted and qualified, because an application's session may have another default database or search
+ * path. Undefined if witness rows are off.
  */
 export function configuredWitnessTable({
+  kind,
   url,
-  witness,
+  witness = true,
 }: {
+  readonly kind: string
   readonly url: string
   readonly witness?: boolean | string | undefined
 }): string | undefined {
-  if (witness === undefined || witness === false) return undefined
+  if (witness === false) return undefined
   const name = witness === true ? DEFAULT_WITNESS_TABLE : witness
-  const database = decodeURIComponent(new URL(url).pathname.slice(1))
-  const parts = name.includes('.') || database === '' ? name.split('.') : [database, name]
-  return parts.map((part) => `\`${part.replaceAll('`', '``')}\``).join('.')
+  const [place, quote] =
+    kind === 'postgres' ? ['public', '"'] : [decodeURIComponent(new URL(url).pathname.slice(1)), '`']
+  const parts = name.includes('.') || place === '' ? name.split('.') : [place, name]
+  return parts.map((part) => `${quote}${part.replaceAll(quote, quote + quote)}${quote}`).join('.')
 }

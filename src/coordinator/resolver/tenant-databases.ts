@@ -83,7 +83,7 @@ class TenantBranches implements PreparedBranches {
     return this.#parts.server.inDoubt.evidence(identity, token)
   }
 
-  /** Tenants write no witness rows. */
+  /** Under coordinators, tenants write no witness rows. */
   async forgetEvidence(): Promise<void> {}
 
   async close(): Promise<void> {}

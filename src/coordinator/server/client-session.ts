@@ -138,7 +138,7 @@ export class ClientSession extends ServerSession implements WaitSource {
     this.#warnUnconfigured(message.branches)
     this.#services.coordinator.commit(message, (reply) => {
       this.#quota.release(message)
-      whenDatabasesEnded(this.#services.coordinator, message, reply, () => this.reply(message, reply))
+      whenDatabasesEnded(this.#services.coordinator, message, reply, (answer) => this.reply(message, answer))
     })
   }
 

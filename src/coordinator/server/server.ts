@@ -499,12 +499,9 @@ function noStore(name: string): Rejected {
  */
 async function openResources(resources: ServerConfig['resources']): Promise<readonly Resource<unknown>[]> {
   return await Promise.all(
-    resources.map(async ({ name, kind, url, witness }) => {
-      const resource = await resourceFromUrl(
-        url,
-        witness === undefined ? { name } : { name, witness },
-        DATABASE_SESSIONS_MAX,
-      )
+    resources.map(async ({ name, kind, url, witness, allowUnflushed = false }) => {
+      const options = { name, allowUnflushed, ...(witness !== undefined && { witness }) }
+      const resource = await resourceFromUrl(url, options, DATABASE_SESSIONS_MAX)
       if (resource.kind === kind) return resource
       await resource.inDoubt.close()
       throw new ConfigError(

@@ -112,10 +112,7 @@ class MysqlLocalSession<Client> implements LocalSession<Client> {
   }
 }
 
-/**
- * The timeout settings of this server. Only MariaDB ends idle transactions; elsewhere a frozen process keeps its locks.
- */
+/** The timeout settings of this server. The second makes a frozen process release its locks. */
 async function knownLimits(held: MysqlPooledSession<unknown>): Promise<readonly string[]> {
-  const all = ['innodb_lock_wait_timeout']
-  return (await isMariadb(held.run)) ? [...all, 'idle_transaction_timeout'] : all
+  return ['innodb_lock_wait_timeout', (await isMariadb(held.run)) ? 'idle_transaction_timeout' : 'wait_timeout']
 }

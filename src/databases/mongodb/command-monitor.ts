@@ -22,6 +22,13 @@ interface CommandEvent {
 /** Called when a command of a session is sent. @returns what to call when it has ended */
 export type CommandListener = () => (failure: Error | undefined) => void
 
+interface WatchedBranch {
+  readonly listener: CommandListener
+  readonly gid: Gid
+  /** The namespaces that it has changed. */
+  readonly written: Set<string>
+}
+
 /** The commands that change or read documents. Mongoose sends others, such as `createIndexes`, at a model's first use. */
 export const WRITES = /^(?:insert|update|delete|findAndModify|bulkWrite|drop|dropDatabase|renameCollection|applyOps)$/i
 const READS = /^(?:find|aggregate|count|distinct|mapReduce)$/i
@@ -36,7 +43,7 @@ export const MONITOR = Symbol.for('concordat.commandMonitor.1')
 export class CommandMonitor {
   readonly #resource: string
   /** By session id. */
-  readonly #listeners = new Map<string, { readonly listener: CommandListener; readonly gid: Gid }>()
+  readonly #listeners = new Map<string, WatchedBranch>()
   /** By request id. */
   readonly #running = new Map<number, ReturnType<CommandListener>>()
 
@@ -56,7 +63,7 @@ export class CommandMonitor {
   /** @returns a function that stops reporting new commands */
   watch(session: MongoSessionShape, listener: CommandListener, gid: Gid): () => void {
     const id = idOf(session.id)
-    this.#listeners.set(id, { listener, gid })
+    this.#listeners.set(id, { listener, gid, written: new Set() })
     return () => void (this.#listeners.get(id)?.listener === listener && this.#listeners.delete(id))
   }
 
@@ -65,6 +72,7 @@ export class CommandMonitor {
     if (branch === undefined) return this.#checkWithoutSession(event)
     const refusal = isWrite(event) && refuseForeignWrite(this.#resource, branch.gid)
     if (refusal) throw forDriver(refusal)
+    if (isWrite(event)) branch.written.add(targetOf(event))
     this.#running.set(event.requestId, branch.listener())
   }
 
@@ -79,20 +87,24 @@ export class CommandMonitor {
    * thrown here rejects the operation.
    */
   #checkWithoutSession(event: CommandEvent): void {
-    const { databaseName, commandName, command } = event
+    const { commandName } = event
     const tx = ambientTransaction()
     if (tx === undefined || !(WRITES.test(commandName) || READS.test(commandName))) return
-    const collection = command[commandName]
-    const target = typeof collection === 'string' ? `${databaseName}.${collection}` : databaseName
+    const target = targetOf(event)
     const what = `${commandName} on ${target} in "${this.#resource}"`
-    if (isWrite(event))
-      throw forDriver(
-        refuse(`${what} lacks the session of transaction ${tx.txid}, so it would commit on its own. ${ADVICE}`, tx),
-      )
+    const isStale = this.#listeners.values().some(({ gid, written }) => gid.includes(tx.txid) && written.has(target))
+    const harm = isWrite(event) ? 'commit on its own' : isStale && "miss the transaction's writes there"
+    if (harm)
+      throw forDriver(refuse(`${what} lacks the session of transaction ${tx.txid}, so it would ${harm}. ${ADVICE}`, tx))
     warnOnce(
-      `${what} ran in a transaction without its session${atPlace(callSite())}, so it does not see the transaction's writes. ${ADVICE}`,
+      `${what} ran in a transaction without its session${atPlace(callSite())}, so it does not read from the transaction's snapshot. ${ADVICE}`,
     )
   }
+}
+
+function targetOf({ databaseName, commandName, command }: CommandEvent): string {
+  const collection = command[commandName]
+  return typeof collection === 'string' ? `${databaseName}.${collection}` : databaseName
 }
 
 /** An aggregation writes in its last stage, and `mapReduce` unless its output is inline. */

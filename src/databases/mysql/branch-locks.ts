@@ -14,7 +14,12 @@ import { hasUndoLog } from './undo-log.ts'
 //   MySQL    none                                                 all
 //
 // A lock that guards rows of another database would be free before those rows are visible. So a branch that only locked
-// stays unprepared.
+// stays unprepared, and any other that would lose a lock is refused.
+
+const SHARE_LOCKS_RELEASED =
+  "MariaDB releases share locks at XA PREPARE, before the other databases commit. Lock with FOR UPDATE, or give this database the level 'serializable' in the option isolation."
+const ALL_LOCKS_RELEASED =
+  'MySQL releases the locks of a branch that changed no row at XA PREPARE, before the other databases commit. Update the locked row, enable witness rows, or grant the user PROCESS and restart the application.'
 
 const WRITES: ReadonlySet<string> = new Set(['insert', 'update', 'delete', 'replace'])
 
@@ -28,20 +33,17 @@ const SHOW_COUNTERS = `SHOW SESSION STATUS WHERE Variable_name IN ('${COUNTERS.j
 /** The server properties that determine which locks a prepared branch keeps. */
 export class ServerLocks {
   readonly isMariadb: boolean
-  readonly #resource: string
   readonly #isSerializableByDefault: boolean
-  #hasWarned = false
   #hidesUndoLog = false
 
-  private constructor(resource: string, onMariadb: boolean, isSerializableByDefault: boolean) {
-    this.#resource = resource
+  private constructor(onMariadb: boolean, isSerializableByDefault: boolean) {
     this.isMariadb = onMariadb
     this.#isSerializableByDefault = isSerializableByDefault
   }
 
-  static async survey(resource: string, run: Run): Promise<ServerLocks> {
+  static async survey(run: Run): Promise<ServerLocks> {
     const isSerializable = (await run(SHOW_SETTINGS)).some(({ Value }) => Value === 'SERIALIZABLE')
-    return new ServerLocks(resource, await isMariadb(run), isSerializable)
+    return new ServerLocks(await isMariadb(run), isSerializable)
   }
 
   /** @param isolation the level that the transaction asked for */
@@ -55,17 +57,6 @@ export class ServerLocks {
     return hasUndoLog(run).catch((error: unknown) => {
       this.#hidesUndoLog ||= isDenied(error)
       return undefined
-    })
-  }
-
-  warnOfRelease(): void {
-    if (this.#hasWarned) return
-    this.#hasWarned = true
-    const problem = this.isMariadb
-      ? `MariaDB releases share locks at XA PREPARE, before the other databases commit, so they do not guard rows there. Lock with FOR UPDATE, or set isolation: { ${this.#resource}: 'serializable' }.`
-      : 'MySQL releases the locks of a branch that changed no row at XA PREPARE, before the other databases commit, so they do not guard rows there. Update the locked row, enable witness rows, or grant the user PROCESS and restart the application.'
-    process.emitWarning(`database "${this.#resource}": ${problem} See docs/concepts/isolation.md.`, {
-      type: 'ConcordatWarning',
     })
   }
 }
@@ -144,9 +135,10 @@ export class BranchLocks implements UnpreparedLocks {
     return hasChange === false
   }
 
-  /** Call it when the branch is prepared after all. */
-  warnIfReleased(): void {
-    if (this.#server.isMariadb ? this.#hasShareLock : this.areLostAtPrepare) this.#server.warnOfRelease()
+  /** Why the branch must not be prepared: that would release a lock that it has asked for. */
+  get whyNotPrepare(): string | undefined {
+    if (this.#server.isMariadb) return this.#hasShareLock ? SHARE_LOCKS_RELEASED : undefined
+    return this.areLostAtPrepare ? ALL_LOCKS_RELEASED : undefined
   }
 
   async #counters(): Promise<string | undefined> {

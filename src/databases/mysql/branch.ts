@@ -18,6 +18,7 @@ import {
   MYSQL_SYNTAX,
   type PhaseTwoVerb,
   ResourceMisconfiguredError,
+  refuse,
   type StatementRules,
   withCrashPoints,
 } from '../sql/index.ts'
@@ -91,6 +92,7 @@ export class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     // Nothing shows the locks of a function. A view may call one that writes.
     if (effect === 'reads' && !isSerializable && !leavesEvidence && (await locks.wroteNothing()))
       return this.rollBack(held).then(() => ({ kind: 'readOnly' }))
+    if (locks.whyNotPrepare !== undefined) return { kind: 'abort', cause: refuse(locks.whyNotPrepare, 'nothing') }
     // A proxy may take MariaDB's compound statement for the beginning of a transaction.
     if (detaches && isMariadb && hasServerSessionId && witness !== undefined) await this.#prepareAndDetach(held)
     else if (held.allowsMultipleStatements || (isMariadb && hasServerSessionId)) {
@@ -106,7 +108,6 @@ export class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     }
     // MySQL detaches unless `xa_detach_on_prepare` is off.
     if (detaches) this.sessionOwnsBranch = held.isInTransaction !== false
-    locks.warnIfReleased()
     return this.#voteCommit()
   }
 

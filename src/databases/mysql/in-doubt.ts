@@ -10,9 +10,9 @@ import type {
   UnlistedBranch,
   WitnessRows,
 } from '../sql/index.ts'
-import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
+import { type Access, CALL_MS_MAX, ResourceMisconfiguredError, withCrashPoints, withSession } from '../sql/index.ts'
 import type { MysqlPooledSession } from './driver.ts'
-import { isReplica } from './setup-check.ts'
+import { FLUSHES, isReplica } from './setup-check.ts'
 import type { Run } from './shapes.ts'
 import type { Witness } from './witness.ts'
 import { DETACH_MS, endPrepared, findHidden, isListed, ownBranches, xaRecover } from './xa.ts'
@@ -26,6 +26,7 @@ export class MysqlInDoubt implements PreparedBranches {
   readonly #witness: Witness | undefined
   readonly #close: () => Promise<void>
   readonly #callMs: number
+  readonly #allowsUnflushed: boolean
   /** The branches whose sessions were still connected at the last attempt. The next one is often caused by their closing. */
   readonly #attached = new Set<Gid>()
 
@@ -35,11 +36,13 @@ export class MysqlInDoubt implements PreparedBranches {
     witness: Witness | undefined,
     close: () => Promise<void>,
     callMs = CALL_MS_MAX,
+    allowsUnflushed = false,
   ) {
     this.#access = access
     this.#witness = witness
     this.#close = close
     this.#callMs = callMs
+    this.#allowsUnflushed = allowsUnflushed
     this.witnesses = witness?.rows((work) => this.#run(work))
   }
 
@@ -53,6 +56,18 @@ export class MysqlInDoubt implements PreparedBranches {
 
   listOnPrimary(cluster: ClusterId | undefined): Promise<readonly PreparedBranch[] | undefined> {
     return this.#run(async (run) => ((await isReplica(run)) ? undefined : ownBranches(await xaRecover(run), cluster)))
+  }
+
+  /** P3: a branch that may not be on disk does not count as prepared. */
+  find({ cluster, txid, branch }: BranchIdentity): Promise<{ readonly evidence: string | undefined } | undefined> {
+    const gid = makeGid(cluster, txid, branch)
+    return this.#run(async (run) => {
+      const isDurable = this.#allowsUnflushed || (await run(`SELECT ${FLUSHES} AS flushes`))[0]?.flushes === 1
+      if (!isDurable || !isListed(await xaRecover(run), gid)) return undefined
+      const unlessUnusable = (error: unknown) =>
+        error instanceof ResourceMisconfiguredError ? undefined : Promise.reject(error)
+      return { evidence: await this.#witness?.tokenOf(run, gid).catch(unlessUnusable) }
+    })
   }
 
   commit(identity: BranchIdentity): Promise<SettleResult> {

@@ -2,6 +2,7 @@ import { type Clock, makeGid, systemClock } from '../../base/index.ts'
 import type { BeginOptions, BranchIdentity, BranchSession, LockWaitSource, Resource } from '../sql/index.ts'
 import {
   assertUsable,
+  CALL_MS_MAX,
   hasServerSessionId,
   isSequelize,
   LOCK_QUERY_MS_MAX,
@@ -28,6 +29,7 @@ import { MysqlInDoubt } from './in-doubt.ts'
 import { inspectMysql, mysqlBlockers } from './in-doubt-report.ts'
 import { keySchema } from './keys.ts'
 import { mysqlLockView } from './lock-view.ts'
+import { beginXa } from './opening.ts'
 import { LOCKING_BRANCH, RestartFence } from './ordering/restart-fence.ts'
 import { identifyServer, readModes, targetOf } from './server.ts'
 import { isMariadb, surveyMysql } from './setup-check.ts'
@@ -35,21 +37,19 @@ import type { Run } from './shapes.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './waits/lock-waits.ts'
 import { addMysqlParticipant } from './watched-session.ts'
 import { Witness } from './witness.ts'
-import { xaRecover, xidLiteral } from './xa.ts'
+import { xaRecover } from './xa.ts'
 
 /** Options of `mysql()`. */
 export interface MysqlOptions {
   /** The name under which coordinators know this database. */
   readonly name: string
   /**
-   * Every branch that writes also inserts a row into a table, so that its outcome can be proven later. Costs one
-   * statement per branch.
-   *
-   * - Default: uses `concordat_witness` if that table exists or can be created.
-   * - `true` or a table name: an unusable table is an error.
-   * - `false`: no rows, and no evidence.
+   * The table in which every branch that writes also inserts a row, so that its outcome can be proven later. Default:
+   * `concordat_witness`. With `false` there are no rows, and no evidence. Set the same value in the coordinators' `resources`.
    */
   readonly witness?: boolean | string
+  /** Accepts a server whose `innodb_flush_log_at_trx_commit` is not 1, although a crash can then split a transaction. Default: false. */
+  readonly allowUnflushed?: boolean
   /**
    * Refuses branches (RESOURCE_EXHAUSTED, retryable) when the server has this many prepared ones. Default: no limit, as
    * the server has none of its own. Needs the privilege for `XA RECOVER`, which runs once a second.
@@ -149,6 +149,7 @@ export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Clien
   readonly lockWaits: LockWaitSource
   readonly ordering: RestartFence
   readonly #witness: Witness | undefined
+  readonly #allowsUnflushed: boolean
   #isMariadb: boolean | undefined
   /** The first branch examines the server, in its own session before it begins. */
   readonly #setUp = once(async (held: HeldSession<Client>) => {
@@ -157,7 +158,7 @@ export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Clien
     const id = (await held.run('SELECT CONNECTION_ID() AS id'))[0]?.id
     return {
       hasServerSessionId: hasServerSessionId(held, id),
-      server: await ServerLocks.survey(this.name, held.run),
+      server: await ServerLocks.survey(held.run),
       whyNotPrepare: findings.find(({ what }) => what === 'binlogUnsafeXa')?.message,
     }
   })
@@ -165,7 +166,7 @@ export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Clien
   constructor(options: MysqlOptions, driver: MysqlDriver<Client>, close: () => Promise<void>, pool?: SharedPool) {
     const { name, preparedMax, clock = systemClock } = options
     const access = { resource: name, driver, errors: MYSQL_ERRORS, clock, pool }
-    const witness = options.witness === false ? undefined : new Witness(name, options.witness, clock)
+    const witness = options.witness === false ? undefined : new Witness(name, options.witness)
     super(
       { access, admission: preparedMax !== undefined, preparedMax },
       {
@@ -181,7 +182,8 @@ export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Clien
       },
     )
     this.#witness = witness
-    this.inDoubt = new MysqlInDoubt(this.direct, witness, close)
+    this.#allowsUnflushed = options.allowUnflushed === true
+    this.inDoubt = new MysqlInDoubt(this.direct, witness, close, CALL_MS_MAX, this.#allowsUnflushed)
     this.ordering = new RestartFence(name, clock)
     const ask = <T>(work: (run: Run) => Promise<T>) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => work(run))
     this.lockWaits = {
@@ -215,10 +217,9 @@ export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Clien
     if (ordering !== undefined) await this.ordering.pass(held, witness, hasServerSessionId)
     if (this.slots !== undefined) await this.slots.admit(() => countSlots(held), signal)
     await held.refreshSurvey()
-    // For the next transaction only: the session returns to its pool unchanged.
-    if (isolation !== undefined) await held.run(`SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`)
-    await held.run(`XA START ${xidLiteral(identity)}`)
     const { resource, clock } = this.access
+    const allowsUnflushed = this.#allowsUnflushed
+    await beginXa(held, { resource, isMariadb, hasServerSessionId, allowsUnflushed }, identity, options)
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
     const isSerializable = server.isSerializable(isolation)
     const locks = new BranchLocks({ server, held, isSerializable, hasWitness: witness !== undefined, detaches })

@@ -11,12 +11,16 @@ const MYSQL_MIN = [8, 0, 29] as const
 /** In older versions with a binary log, XA PREPARE returns before InnoDB has flushed the branch. */
 const MYSQL_BINLOG_SAFE = [8, 0, 30] as const
 
+/** SQL for whether a vote or a commit is on disk when it is answered. MariaDB's value 3 flushes more often than 1. */
+export const FLUSHES = '@@innodb_flush_log_at_trx_commit IN (1, 3)'
+export const UNFLUSHED =
+  'its setting innodb_flush_log_at_trx_commit is not 1, so a crash can lose its part of a committed transaction. Set it to 1, or if the data is disposable, set the option allowUnflushed.'
+
 type Version = readonly [number, number, number]
 
 /** The problems of a MySQL or MariaDB server, worst first. */
 export async function surveyMysql(run: Run): Promise<readonly SetupProblem[]> {
-  const row =
-    (await run('SELECT VERSION() AS version, @@log_bin AS binlog, @@innodb_flush_log_at_trx_commit AS flush'))[0] ?? {}
+  const row = (await run(`SELECT VERSION() AS version, @@log_bin AS binlog, ${FLUSHES} AS flushes`))[0] ?? {}
   const version = String(row.version)
   const findings = [...versionFindings(version, Number(row.binlog) === 1)]
   if (await isGalera(run)) {
@@ -26,14 +30,7 @@ export async function surveyMysql(run: Run): Promise<readonly SetupProblem[]> {
       message: 'it is a Galera cluster, which refuses XA transactions.',
     })
   }
-  if (Number(row.flush) !== 1) {
-    findings.push({
-      severity: 'warning',
-      what: 'flushOff',
-      message:
-        'its setting innodb_flush_log_at_trx_commit is not 1: a crash of the machine can lose votes. Set it to 1.',
-    })
-  }
+  if (Number(row.flushes) !== 1) findings.push({ severity: 'warning', what: 'flushOff', message: UNFLUSHED })
   findings.push(...(await recoverFindings(run)))
   return findings
 }

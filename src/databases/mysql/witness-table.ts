@@ -73,14 +73,9 @@ export class WitnessTable {
     }
   }
 
-  /** EXPLAIN needs the same privileges as the statement. @throws what the server refuses */
-  async tryInsert(run: Run): Promise<void> {
-    await run(`EXPLAIN INSERT INTO ${this.quoted} (gid, made_ms) VALUES ('', 0)`)
-  }
-
-  /** Checks that coordinators can use the table. Changes nothing. @throws what the server refuses */
+  /** Checks that coordinators can use the table: EXPLAIN needs the same privileges as the statement. @throws what the server refuses */
   async tryAll(run: Run): Promise<void> {
-    await this.tryInsert(run)
+    await run(`EXPLAIN INSERT INTO ${this.quoted} (gid, made_ms) VALUES ('', 0)`)
     await run(`EXPLAIN UPDATE ${this.quoted} SET made_ms = 0 WHERE gid = ''`)
     await run(`EXPLAIN DELETE FROM ${this.quoted} WHERE gid = ''`)
   }

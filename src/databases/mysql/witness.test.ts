@@ -1,6 +1,6 @@
 // @module-tag slow
 import promiseMysql, { type Pool } from 'mysql2/promise'
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { CONTRACT_CLUSTER, newIdentity } from '../../../lab/contracts/resource.contract.ts'
 import { eachProduct } from '../../../lab/support/databases/products.ts'
 import { makeGid, systemClock } from '../../base/index.ts'
@@ -56,15 +56,12 @@ eachProduct((product) => {
     return { identity, branch, token: vote.kind === 'commit' ? vote.evidence : undefined }
   }
 
-  test('a user that may not create the table goes without rows, and is told once what that costs', async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    const { branch, token } = await prepared(poolOf({}, 'poor'))
+  test('a user that may not create the table is refused, unless it goes without rows', async () => {
+    const refusal = { code: 'RESOURCE_MISCONFIGURED', message: expect.stringContaining('witness: false') }
+    await expect(prepared(poolOf({}, 'poor'))).rejects.toMatchObject(refusal)
+    const { branch, token } = await prepared(poolOf({}, 'poor'), { witness: false })
     await branch.commit()
     expect(token).toBeUndefined()
-    expect(warn.mock.calls).toEqual([
-      [expect.stringMatching(/Without witness rows nothing records/), expect.anything()],
-    ])
     const resource = await coordinators('poor')
     expect(await resource.check()).toMatchObject([{ severity: 'warning', what: 'witnessOff' }])
     expect(await resource.inspection!.examine()).toContainEqual(

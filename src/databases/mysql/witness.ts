@@ -1,19 +1,18 @@
-import type { Clock, ClusterId, Gid } from '../../base/index.ts'
+import type { ClusterId, Gid } from '../../base/index.ts'
 import { withoutWitnessMark, withWitnessMark } from '../../protocol/index.ts'
 import type { BranchIdentity, BranchPlace, SetupProblem, WitnessRows } from '../sql/index.ts'
 import { ResourceMisconfiguredError } from '../sql/index.ts'
-import { isInaccessible, isReadOnly, isRefusal } from './errors.ts'
+import { isInaccessible, isRefusal } from './errors.ts'
 import { NO_LIMIT } from './own-statements.ts'
 import type { Run } from './shapes.ts'
 import { DEFAULT_WITNESS_TABLE, WitnessTable } from './witness-table.ts'
+import { readUncommitted } from './xa.ts'
 
 /** The evidence of earlier releases, which does not name the table. */
 const OLD_TOKEN = 'witness'
 const TOKEN = /^witness:(.{1,64}\.\w{1,64})$/
 /** Omits the default table name from the mark, because the coordinators keep the marks of finished transactions. */
 const DEFAULT_NAME = new RegExp(`(?<=\\.)${DEFAULT_WITNESS_TABLE}$`)
-/** How long branches go without rows before the table is tried again. */
-const RETRY_MS = 60_000
 const ADVICE = 'Grant SELECT, INSERT, UPDATE, DELETE and CREATE on it to this user, or set witness: false.'
 
 /** Explains the consequence of having no witness rows. */
@@ -29,45 +28,39 @@ export interface WitnessRow {
 /**
  * Witness rows of one database: written by applications, read and removed by coordinators.
  *
- * By default, rows are written if the table exists or can be created. If the option is set (`true` or a name), an
- * unusable table is an error.
+ * Without the option, each application uses the table of its own default database. So a coordinator may lack access to some.
  */
 export class Witness {
   readonly table: WitnessTable
+  /** Whether the option is set. Then coordinators must be able to use the table too. */
   readonly isRequired: boolean
   readonly #resource: string
-  readonly #clock: Clock
   #row: WitnessRow | undefined
-  #offUntilMs = Number.NEGATIVE_INFINITY
-  #hasWarned = false
 
   /** @throws ResourceMisconfiguredError */
-  constructor(resource: string, option: true | string | undefined, clock: Clock) {
+  constructor(resource: string, option: true | string | undefined) {
     this.table = WitnessTable.named(resource, option ?? true)
     this.isRequired = option !== undefined
     this.#resource = resource
-    this.#clock = clock
   }
 
-  /** The table for this process's witness rows, or undefined if it is unusable. Creates the table if it is missing. */
-  async rowFor(run: Run): Promise<WitnessRow | undefined> {
-    if (this.#row !== undefined || this.#clock.monotonicMs() < this.#offUntilMs) return this.#row
-    try {
-      await this.table.ensure(run)
-      if (!this.isRequired) await this.table.tryInsert(run)
-      const name = await this.#fullName(run)
-      // With its database, because the application may send USE in the branch.
-      this.#row = {
-        table: new WitnessTable(name),
-        token: withWitnessMark(`witness:${name}`, name.replace(DEFAULT_NAME, '')),
-      }
-    } catch (refusal) {
-      if (this.isRequired && isInaccessible(refusal)) throw unusableTable(this.#resource, this.table, refusal)
-      if (this.isRequired || !isRefusal(refusal) || isReadOnly(refusal)) throw refusal
-      this.#offUntilMs = this.#clock.monotonicMs() + RETRY_MS
-      this.#warn(refusal)
-    }
+  /** The table for this process's witness rows. Creates it if it is missing. @throws ResourceMisconfiguredError */
+  async rowFor(run: Run): Promise<WitnessRow> {
+    if (this.#row !== undefined) return this.#row
+    await this.table.ensure(run).catch((refusal) => {
+      throw isInaccessible(refusal) ? unusableTable(this.#resource, this.table, refusal) : refusal
+    })
+    const name = await this.#fullName(run)
+    // With its database, because the application may send USE in the branch.
+    const token = withWitnessMark(`witness:${name}`, name.replace(DEFAULT_NAME, ''))
+    this.#row = { table: new WitnessTable(name), token }
     return this.#row
+  }
+
+  /** The evidence of a branch that a caller of the gateway has prepared; undefined if it has written no row. */
+  async tokenOf(run: Run, gid: Gid): Promise<string | undefined> {
+    const { table, token } = await this.rowFor(run)
+    return (await readUncommitted(run, () => table.present(run, [gid]))).length > 0 ? token : undefined
   }
 
   /** Creates a missing table, because applications may lack the privilege. */
@@ -159,13 +152,6 @@ export class Witness {
   async #fullName(run: Run): Promise<string> {
     const { name } = this.table
     return name.includes('.') ? name : `${String((await run('SELECT DATABASE() AS name'))[0]?.name)}.${name}`
-  }
-
-  #warn(refusal: unknown): void {
-    if (this.#hasWarned) return
-    this.#hasWarned = true
-    const message = `database "${this.#resource}": ${this.#explain(refusal)}`
-    process.emitWarning(message, { type: 'ConcordatWarning' })
   }
 
   #explain(refusal: unknown): string {

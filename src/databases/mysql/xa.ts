@@ -137,17 +137,22 @@ export async function findHidden(
     ({ cluster, txid, branch }) => branch === undefined || !committed.has(makeGid(cluster, txid, branch)),
   )
   if (open.length === 0) return undefined
-  await run('SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED')
-  const all = await run(select(open)).catch((cause) => {
-    // Not a refusal, so that the session is closed: its next transaction might still get this level.
-    throw new Error(toError(cause).message, { cause })
-  })
+  const all = await readUncommitted(run, () => run(select(open)))
   const hidden = all.map(({ gid }) => gid).filter((gid) => !committed.has(gid))
   if (hidden.length === 0) return undefined
   return new ResourceMisconfiguredError(
     resource,
     `XA RECOVER no longer lists ${hidden.join(', ')}, which is still prepared in InnoDB and keeps its locks. Restart the database server, and recovery will end the branch as decided. Do not repair its data.`,
   )
+}
+
+/** @param read sends one statement */
+export async function readUncommitted<T>(run: Run, read: () => Promise<T>): Promise<T> {
+  await run('SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED')
+  return read().catch((cause) => {
+    // Not a refusal, so that the session is closed: its next transaction might still get this level.
+    throw new Error(toError(cause).message, { cause })
+  })
 }
 
 function conditionOf({ cluster, txid, branch }: UnlistedBranch): string {

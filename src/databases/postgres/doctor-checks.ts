@@ -179,9 +179,7 @@ function synchronousCommit(
   if (found.length === 0) return [ok('synchronousCommit', `synchronous_commit is ${value}.`)]
   return found.map((each) => {
     const losses = [
-      ...(each.value === 'off'
-        ? ['a transaction with one branch only is reported as committed before it is on disk']
-        : []),
+      ...(each.value === 'off' ? ['a crash loses the latest writes outside of transactions'] : []),
       ...(hasStandbys ? ['votes do not wait for the synchronous standbys, so a failover loses them'] : []),
     ]
     return warning('synchronousCommit', `${each.where} ${each.value}: ${losses.join(', and ')}.`, 'Set it to on.')
@@ -203,7 +201,6 @@ function replicas({ replicas: count, standby_names }: Row): readonly Observation
 
 /** Whether the coordinators can compare and remove witness rows. Changes nothing. */
 export async function examineWitness(run: Run, witness: PostgresWitness | undefined): Promise<readonly Observation[]> {
-  // Off by default: the server itself proves how branches ended.
   if (witness === undefined) return []
   const { name } = witness
   const advice = `Create it as a privileged user, and GRANT SELECT, DELETE ON ${name} to this user, INSERT to those of the applications.`
@@ -217,7 +214,7 @@ export async function examineWitness(run: Run, witness: PostgresWitness | undefi
         ok('witness', `Witness rows are on; their table ${name} does not exist yet, and is created when it is needed.`),
       ]
     const why = `Witness rows are on, and this user may not create their table ${name}.`
-    return [{ ...error('witnessUnusable', why, advice), isOptional: true }]
+    return [error('witnessUnusable', why, advice)]
   } catch (refusal) {
     if (sqlStateOf(refusal) === undefined) throw refusal
     const why = `Witness rows are on, and this user can't use their table ${name} (${toError(refusal).message}): branches that a failover loses are not found, and old rows stay.`

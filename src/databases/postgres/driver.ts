@@ -30,11 +30,11 @@ export interface Pipeline {
   readonly ends: number
   run(statements: readonly OwnStatement[]): Promise<PostgresResult>
   /**
-   * Sends a statement without rows in the same write as `query`, and before that query's Sync.
+   * Sends statements without rows in the same write as `query`, and before that query's Sync.
    *
    * @param ended called before `query` gets its answer. After an error the connection is closed
    */
-  precede<T>(text: string, query: () => T, ended: (error: Error | undefined) => void): T
+  precede<T>(statements: readonly OwnStatement[], query: () => T, ended: (error: Error | undefined) => void): T
 }
 
 /** One session from a pool. `Client` is what the application uses in a branch. */

@@ -1,5 +1,5 @@
 import { type ClusterId, type Gid, makeGid, parseGid } from '../../base/index.ts'
-import { withoutWitnessMark } from '../../protocol/index.ts'
+import { withoutWitnessMark, withWitnessMark } from '../../protocol/index.ts'
 import type {
   BranchIdentity,
   Evidence,
@@ -73,11 +73,12 @@ export class PostgresInDoubt implements PreparedBranches {
 
   find({ cluster, txid, branch }: BranchIdentity): Promise<{ readonly evidence: string } | undefined> {
     return this.#readDurably(async (run) => {
-      const found = await findPrepared(run, makeGid(cluster, txid, branch))
+      const found = await findPrepared(run, makeGid(cluster, txid, branch), this.#witness)
       if (found === undefined) return undefined
       const row =
         (await firstRowIfAllowed(run, `SELECT 1${WITH_POSITION}`)) ?? (await run(`SELECT 1${WITH_START_TIME}`)).rows[0]
-      return { evidence: evidenceToken(found.xid, row?.place) }
+      const evidence = evidenceToken(found.xid, row?.place)
+      return { evidence: found.hasRow ? withWitnessMark(evidence) : evidence }
     })
   }
 
@@ -158,12 +159,17 @@ async function xactStatus(run: Run, xid: string, noted: string | undefined): Pro
 }
 
 /** The branch among the prepared ones, with its full transaction id; undefined when it is not there. */
-export async function findPrepared(run: Run, gid: Gid): Promise<{ readonly xid: string } | undefined> {
+export async function findPrepared(
+  run: Run,
+  gid: Gid,
+  witness?: PostgresWitness,
+): Promise<{ readonly xid: string; readonly hasRow: boolean } | undefined> {
   const { rows } = await run(
-    `SELECT transaction::text AS xid, pg_snapshot_xmax(pg_current_snapshot())::text AS near FROM pg_prepared_xacts WHERE gid = '${gid}' AND database = current_database()`,
+    `SELECT transaction::text AS xid, pg_snapshot_xmax(pg_current_snapshot())::text AS near,
+      ${witness?.isWrittenBy('branch.transaction') ?? false} AS witnessed FROM pg_prepared_xacts AS branch WHERE gid = '${gid}' AND database = current_database()`,
   )
   const row = rows[0]
-  return row === undefined ? undefined : { xid: widen(BigInt(String(row.xid)), BigInt(String(row.near))) }
+  return row && { xid: widen(BigInt(String(row.xid)), BigInt(String(row.near))), hasRow: row.witnessed === true }
 }
 
 const WRAP = 1n << 32n

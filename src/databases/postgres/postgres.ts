@@ -22,7 +22,7 @@ import { BranchStatements, countSlots } from './branch/branch-statements.ts'
 import { EagerWatch } from './branch/eager-watch.ts'
 import { explainInvisibleWrites, seesForeignWrites } from './branch/foreign-writes.ts'
 import { MarkerKeeper } from './branch/marker-keeper.ts'
-import { markerSql, Opening, openingSql } from './branch/opening.ts'
+import { beginning, markerSql, Opening, openingSql } from './branch/opening.ts'
 import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
 import type { DriverSession, PostgresDriver } from './driver.ts'
@@ -67,11 +67,12 @@ export interface PostgresOptions {
    */
   readonly settle?: PostgresPool
   /**
-   * Makes every prepared branch write a row to a table (`true` means `public.concordat_witness`), so that the
-   * coordinators can detect acknowledged branches that a failover lost. Set it in the coordinators' `resources` too.
-   * Default: no rows.
+   * The table in which every prepared branch writes a row, so that a commit that a failover has lost is detected. Default:
+   * `public.concordat_witness`. With `false`, branches write no rows. Set the same value in the coordinators' `resources`.
    */
   readonly witness?: boolean | string
+  /** Leaves `synchronous_commit = off` as it is, although a crash can then lose a transaction in this database alone. Default: false. */
+  readonly allowUnflushed?: boolean
   /** The clock for timeouts. Tests may replace it. */
   readonly clock?: Clock
 }
@@ -191,16 +192,17 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
   /** The option `settle`. */
   readonly settlePool: PostgresPool | undefined
   readonly #witness: PostgresWitness | undefined
+  readonly #allowsUnflushed: boolean
   #statements: BranchStatements | undefined
   /** The first branch examines the server in its own session; a second one could exhaust the pool. */
   readonly #setUp = once(async (session: DriverSession<Client>) => {
     const problems = await surveyPostgres(session.run)
     const ofOnePhase = problems.filter(({ what }) => what !== 'preparedTransactionsOff')
     assertUsable(this.name, ofOnePhase)
-    await this.#witness?.ensure(session.run)
     const profile = await readServerProfile(this.name, session)
-    const statements = new BranchStatements(profile, this.#witness, this.access.clock)
+    const statements = new BranchStatements(profile, this.access.clock)
     statements.canPrepare = ofOnePhase.length === problems.length
+    statements.allowsUnflushed = this.#allowsUnflushed
     return statements
   })
 
@@ -219,7 +221,11 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
           ...(await examineWitness(session.run, witness)),
           ...(await examineHelpers(session)),
         ],
-        check: async ({ run }) => [...(await surveyPostgres(run)), ...((await witness?.check(run)) ?? [])],
+        check: async ({ run }) => {
+          const problems = await surveyPostgres(run)
+          const canPrepare = problems.every(({ severity }) => severity !== 'fatal')
+          return witness !== undefined && canPrepare ? [...problems, ...(await witness.check(run))] : problems
+        },
         blockers: ({ run }) => postgresBlockers(run),
         decisions: () => new PostgresDecisions(),
         keySchema,
@@ -231,6 +237,7 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     )
     this.settlePool = settle
     this.#witness = witness
+    this.#allowsUnflushed = options.allowUnflushed === true
     this.inDoubt = new PostgresInDoubt(this.direct, witness, close)
     this.ordering = new Helpers(settle === undefined ? access : { ...this.direct, pool: undefined })
     this.lockWaits = {
@@ -246,14 +253,20 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     const admit = (): Promise<void> | undefined => this.slots?.admit(() => countSlots(held.run), options.signal)
     const { seesForeignWrites, canPrepare, catalog } = this.#statements ?? {}
     const isStale = catalog?.survey.claimRefresh() !== false
-    const isChecked = seesForeignWrites && (canPrepare || !mustPrepare) && !isStale
-    const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare, isStale).then(admit)
-    const begin = () => this.#begin(held, identity, options)
+    const witness = options.needsNoWitness === true ? undefined : this.#witness
+    const isChecked = seesForeignWrites && (canPrepare || !mustPrepare) && !isStale && witness?.isEnsured !== false
+    const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare, isStale, witness).then(admit)
+    const begin = () => this.#begin(held, identity, options, witness)
     return ready === undefined ? begin() : ready.then(begin)
   }
 
   /** Asks again as long as something is missing, because an operator may have changed a setting or granted a privilege. */
-  async #checkServer(held: DriverSession<Client>, mustPrepare: boolean, isStale: boolean): Promise<void> {
+  async #checkServer(
+    held: DriverSession<Client>,
+    mustPrepare: boolean,
+    isStale: boolean,
+    witness: PostgresWitness | undefined,
+  ): Promise<void> {
     const statements = await this.#setUp(held)
     this.#statements = statements
     if (mustPrepare && !statements.canPrepare) assertUsable(this.name, await surveyPostgres(held.run))
@@ -261,21 +274,25 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     statements.seesForeignWrites ||= await seesForeignWrites(held.run)
     const problem = statements.seesForeignWrites ? undefined : await explainInvisibleWrites(held.run)
     if (problem !== undefined) throw new ResourceMisconfiguredError(this.name, problem)
+    if (witness?.isEnsured === false && statements.canPrepare) await witness.ensure(held.run)
     if (isStale) await statements.catalog.refresh(held.run)
   }
 
   #begin(
     held: DriverSession<Client>,
     identity: BranchIdentity,
-    { isolation, mayDeferBegin, ordering, detaches }: BeginOptions,
+    options: BeginOptions,
+    witness: PostgresWitness | undefined,
   ): BranchSession<Client> | Promise<BranchSession<Client>> {
     const { resource, clock } = this.access
+    const { mayDeferBegin, ordering, detaches } = options
     const statements = this.#statements!
+    const begin = beginning(options, statements.profile)
     const { hasServerSessionId, checksConnection } = statements.profile
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
     const gateMs = ordering?.excludesWritersMs
     const defers = mayDeferBegin === true && gateMs === undefined && hasServerSessionId && held.pipeline !== undefined
-    const opening = defers ? new Opening(resource, held, isolation) : undefined
+    const opening = defers ? new Opening(resource, held, begin) : undefined
     const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
     const { syntax, hasEagerServer } = statements.catalog
     const rules = ordering === undefined ? postgresRules(syntax) : orderedRules(postgresRules(syntax))
@@ -284,12 +301,12 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     const readModes = () => modesOf(held)
     const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, readModes })
     const ordered = ordering && new PostgresOrderedBranch(this.ordering, held, queue)
-    const steps = new PostgresSteps({ held, queue, statements, checks, opening, ordered, slots: this.slots })
+    const steps = new PostgresSteps({ held, queue, statements, checks, opening, ordered, slots: this.slots, witness })
     const branch = this.branchOf(held, queue, steps, hasServerSessionId, detaches)
     if (ordered !== undefined) Object.assign(branch, { ordered })
     if (defers) return branch
     return held
-      .run(openingSql(gid, isolation, !held.canCancel && checksConnection))
+      .run(openingSql(gid, begin, !held.canCancel && checksConnection))
       .then(() => (gateMs === undefined ? branch : closeGate(held.run, gateMs).then(() => branch)))
   }
 }

@@ -11,7 +11,6 @@ const SERVER_VERSION_MIN = 130_000
 
 const SURVEY = `SELECT current_setting('server_version_num')::int AS version, current_setting('server_version') AS version_name,
   current_setting('max_prepared_transactions')::int AS slots, current_setting('fsync') AS fsync,
-  current_setting('synchronous_commit', true) AS synchronous_commit,
   pg_is_in_recovery() AS standby`
 
 /** The problems of a PostgreSQL server, worst first. */
@@ -29,13 +28,6 @@ export async function surveyPostgres(run: Run): Promise<readonly SetupProblem[]>
   if (row.fsync === 'off') {
     add('warning', 'fsyncOff', 'its setting fsync is off: a crash of the machine can lose votes. Turn it on.')
   }
-  if (row.synchronous_commit === 'off') {
-    add(
-      'warning',
-      'synchronousCommitOff',
-      'synchronous_commit is off in these sessions: a crash can lose a transaction over this database alone after its commit was reported. Set it to on.',
-    )
-  }
   return findings
 }
 
@@ -50,6 +42,10 @@ export interface ServerProfile {
   readonly seesForeignWrites: boolean
   /** Whether the pool's sessions have `standard_conforming_strings` off. */
   readonly hasBackslashEscapes: boolean
+  /** Whether they have `synchronous_commit` off. */
+  readonly skipsFlush: boolean
+  /** Their `idle_in_transaction_session_timeout`, or infinity. */
+  readonly idleMsMax: number
   /** See WITH_POSITION and WITH_START_TIME. */
   readonly withPosition: string
   /** Whether the server accepts `CHECK_CONNECTION`: from version 14, except on Windows. */
@@ -66,18 +62,21 @@ export const SET_CHECK_CONNECTION = `SET LOCAL ${CONNECTION_CHECK.join(' = ')}`
 const TRY_CHECK = `SELECT ${CHECK_CONNECTION} AS checks WHERE current_setting('${CONNECTION_CHECK[0]}', true) IS NOT NULL`
 
 const SESSION = `SELECT pg_backend_pid() AS id, current_setting('role') AS role,
-  current_setting('standard_conforming_strings') AS standard,
+  current_setting('standard_conforming_strings') AS standard, current_setting('synchronous_commit') AS flush,
+  (extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval) * 1000)::int AS idle,
   has_function_privilege('public', 'pg_catalog.set_config(text, text, boolean)', 'execute') AS may_set`
 
 export async function readServerProfile(resource: string, session: DriverSession<unknown>): Promise<ServerProfile> {
   const { run } = session
-  const { id, role, standard, may_set } = (await run(SESSION)).rows[0] ?? {}
+  const { id, role, standard, flush, idle, may_set } = (await run(SESSION)).rows[0] ?? {}
   const known = {
     hasServerSessionId: hasServerSessionId(session, id),
     role: String(role),
     maySetConfig: may_set === true,
     seesForeignWrites: await seesForeignWrites(run),
     hasBackslashEscapes: standard === 'off',
+    skipsFlush: flush === 'off',
+    idleMsMax: Number(idle) || Number.POSITIVE_INFINITY,
     checksConnection: (await firstRowIfAllowed(run, TRY_CHECK)) !== undefined,
   }
   const warning = await unprivilegedCoordinators(run)

@@ -1,8 +1,8 @@
-import { type ClusterId, GID_PREFIX, type Gid, parseGid, type Txid, txidTimeMs } from '../../base/index.ts'
+import { type ClusterId, GID_PREFIX, type Gid, parseGid, type Txid, toError, txidTimeMs } from '../../base/index.ts'
 import type { SetupProblem, WitnessEntry, WitnessRange, WitnessRows } from '../sql/index.ts'
 import { gidPrefixesOf, matchWitnessRows, quoted, ResourceMisconfiguredError, witnessRowsIn } from '../sql/index.ts'
-import type { Run } from './driver.ts'
-import { isReadOnly, isRefusal } from './errors.ts'
+import type { OwnStatement, Run } from './driver.ts'
+import { isRefusal, sqlStateOf } from './errors.ts'
 import { elementsOf } from './result-values.ts'
 import { assertAllVisible } from './row-security.ts'
 
@@ -21,6 +21,8 @@ const BEFORE_HORIZON_MAX = 10_000
 export class PostgresWitness {
   /** With its schema. */
   readonly name: string
+  /** False before the first `ensure`, and after the table has refused a branch. */
+  isEnsured = false
   readonly #resource: string
   /** With its schema, because applications set the search path. */
   readonly #table: string
@@ -32,8 +34,8 @@ export class PostgresWitness {
   }
 
   /** @param option `witness` of `postgres()`. @throws ResourceMisconfiguredError */
-  static of(resource: string, option: boolean | string | undefined): PostgresWitness | undefined {
-    if (option === undefined || option === false) return undefined
+  static of(resource: string, option: boolean | string = true): PostgresWitness | undefined {
+    if (option === false) return undefined
     const name = option === true ? DEFAULT_TABLE : option
     if (!/^\w{1,63}(\.\w{1,63})?$/.test(name)) {
       const what = `the witness table's name ${JSON.stringify(name)} is not a plain identifier such as app.witness.`
@@ -42,22 +44,30 @@ export class PostgresWitness {
     return new PostgresWitness(resource, name.includes('.') ? name : `public.${name}`)
   }
 
-  /**
-   * Creates the table if it is missing. @throws ResourceMisconfiguredError when branches of this user could not write
-   * to it
-   */
-  ensure(run: Run): Promise<void> {
-    return this.#ensure(run, 'INSERT', async () => void (await run(`EXPLAIN ${this.insertion('' as Gid)}`)))
+  /** Creates the table if it is missing and this user may. A branch that is never prepared needs none, so only PREPARE is refused. */
+  async ensure(run: Run): Promise<void> {
+    await this.#createIfMissing(run).catch((error) => isRefusal(error) || Promise.reject(error))
+    this.isEnsured = true
   }
 
-  /** For coordinators, which need no INSERT privilege. */
+  /** Call it when a PREPARE was refused. @returns undefined unless the table is the cause */
+  explain(refusal: unknown): Error | undefined {
+    // Missing schema, missing table, missing privilege. The message names the table or its schema in every language.
+    const isOurs = ['3F000', '42P01', '42501'].includes(sqlStateOf(refusal) ?? '')
+    if (!isOurs || !this.name.split('.').some((part) => String(refusal).includes(part))) return undefined
+    this.isEnsured = false
+    return new ResourceMisconfiguredError(this.#resource, this.#whyUnusable(refusal), { cause: refusal })
+  }
+
+  /** For coordinators, which need no INSERT privilege. They create the table too, because the gateway's callers can't. */
   async check(run: Run): Promise<readonly SetupProblem[]> {
     try {
-      await this.#ensure(run, 'SELECT and DELETE', () => this.tryDeletion(run))
+      await this.#createIfMissing(run)
+      await this.tryDeletion(run)
       return []
-    } catch (error) {
-      if (!(error instanceof ResourceMisconfiguredError)) throw error
-      return [{ severity: 'warning', what: 'witnessUnusable', message: error.message }]
+    } catch (refusal) {
+      if (!isRefusal(refusal)) throw refusal
+      return [{ severity: 'warning', what: 'witnessUnusable', message: this.#whyUnusable(refusal) }]
     }
   }
 
@@ -94,9 +104,15 @@ export class PostgresWitness {
     return (await run(found)).rows[0]?.may === true
   }
 
-  /** SQL that inserts the witness row, inside the branch. A gid has only [A-Za-z0-9_-], so it needs no escaping. */
-  insertion(gid: Gid): string {
-    return `INSERT INTO ${this.#table} (gid) VALUES ('${gid}')`
+  /** Inserts the witness row, inside the branch. */
+  insertion(gid: Gid): OwnStatement {
+    return { text: `INSERT INTO ${this.#table} (gid) VALUES ($1)`, values: [gid] }
+  }
+
+  /** SQL for whether the prepared transaction `xid` has written a row. That is invisible, but the lock on the table is not. */
+  isWrittenBy(xid: string): string {
+    return `EXISTS (SELECT FROM pg_locks WHERE pid IS NULL GROUP BY virtualtransaction HAVING bool_or(transactionid = ${xid})
+      AND bool_or(mode = 'RowExclusiveLock' AND relation = to_regclass('${this.#table}')))`
   }
 
   /** A row that is hidden only fails to prove it. */
@@ -170,20 +186,24 @@ export class PostgresWitness {
     )
   }
 
-  async #ensure(run: Run, privileges: string, tryPrivileges: () => Promise<void>): Promise<void> {
-    try {
-      if (!(await this.exists(run))) await this.#create(run)
-      await tryPrivileges()
-    } catch (refusal) {
-      if (!isRefusal(refusal) || isReadOnly(refusal)) throw refusal
-      const what = `the witness table ${this.name} can't be used (${(refusal as Error).message}). As a privileged user, create it if it is missing, and grant ${privileges} on it to this user; or omit the option witness.`
-      throw new ResourceMisconfiguredError(this.#resource, what, { cause: refusal })
-    }
+  #whyUnusable(refusal: unknown): string {
+    const statements = `${this.#creation}; GRANT SELECT, INSERT, DELETE ON ${this.#table} TO <this user>`
+    return `the witness table ${this.name} can't be used (${toError(refusal).message}). As a privileged user, run: ${statements}. With witness: false, a commit that a failover loses goes unnoticed.`
   }
 
   /** The C collation sorts gids by their bytes, and therefore by time. */
-  async #create(run: Run): Promise<void> {
-    await run(`CREATE TABLE IF NOT EXISTS ${this.#table} (gid text COLLATE "C" PRIMARY KEY)`).catch(async (refusal) => {
+  get #creation(): string {
+    return `CREATE TABLE IF NOT EXISTS ${this.#table} (gid text COLLATE "C" PRIMARY KEY)`
+  }
+
+  /** It must not matter who comes first. So those may insert who could have created it too, or whose branches this user can end. */
+  async #createIfMissing(run: Run): Promise<void> {
+    if (await this.exists(run)) return
+    const { rows } = await run(`SELECT string_agg(quote_ident(rolname), ', ') AS names FROM pg_roles
+      WHERE rolname !~ '^pg_' AND NOT rolsuper AND (has_schema_privilege(oid, '${this.name.split('.')[0]}', 'CREATE')
+        OR oid IN (SELECT roleid FROM pg_auth_members WHERE pg_get_userbyid(member) = current_user))`)
+    const grant = rows[0]?.names ? `; GRANT INSERT ON ${this.#table} TO ${String(rows[0].names)}` : ''
+    await run(`${this.#creation}${grant}`).catch(async (refusal) => {
       // IF NOT EXISTS can still fail when two sessions create the table concurrently.
       if (!isRefusal(refusal) || !(await this.exists(run))) throw refusal
     })

@@ -109,8 +109,6 @@ export interface Observation {
   readonly message: string
   /** What to do; undefined when nothing needs to be done. */
   readonly advice: string | undefined
-  /** True if it concerns a feature that is off by default, and that nothing in the database shows to be in use. */
-  readonly isOptional?: boolean
 }
 
 export const NOTHING_BLOCKED: Blocked = { sessions: [], sessionCount: 0, tables: [], tableCount: 0 }

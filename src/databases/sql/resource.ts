@@ -85,6 +85,10 @@ export interface BeginOptions {
   readonly mayUseReserved?: boolean
   /** Whether the database's transaction may begin only with the branch's first statement. A failure to begin is then that statement's. */
   readonly mayDeferBegin?: boolean
+  /** P7: the database ends the session, and so releases its locks, if that is idle for longer. A stricter setting stays. Default: no limit. */
+  readonly idleMsMax?: number
+  /** Whether the branch needs no witness row if it is prepared. MySQL writes one anyway, because it has no other evidence. */
+  readonly needsNoWitness?: boolean
   /** How long a statement may wait for a lock. Default: the session's setting. */
   readonly lockWaitMs?: number | undefined
   /** Whether another process ends the branch after PREPARE. The session then returns to its pool at `handOver`. */

@@ -87,13 +87,9 @@ function addForDeciding(findings: Findings, observation: Observation, synchronou
   }
 }
 
-/** In this mode the applications both write and delete witness rows. The command can't know whether they have turned them on. */
-function addForWitness(
-  findings: Findings,
-  { what, message, advice, isOptional }: Observation,
-  prepares: boolean,
-): void {
-  if (!prepares || what === 'witness' || isOptional) return
+/** In this mode the applications both write and delete witness rows. The command can't know whether they have turned them off. */
+function addForWitness(findings: Findings, { what, message, advice }: Observation, prepares: boolean): void {
+  if (!prepares || what === 'witness') return
   const privileges =
     'If the applications use witness rows and this user, it needs SELECT, INSERT and DELETE on their table, and UPDATE in MySQL.'
   if (what === 'witnessNotWritable') findings.warning(what, message, advice!)

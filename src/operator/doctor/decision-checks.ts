@@ -74,7 +74,7 @@ async function checkTables(
   if (history.timeline === HIDDEN_TIMELINE && !deployment.options.synchronousFailover)
     findings.warning(
       'timelineHidden',
-      'The deciding database does not reveal its timeline to this user, so a failover that loses decisions goes unnoticed.',
+      'The deciding database does not reveal its timeline to this user, so applications need synchronousFailover, and a failover that loses decisions goes unnoticed.',
       'GRANT EXECUTE on pg_control_system, pg_walfile_name and pg_current_wal_insert_lsn to the application’s user. If failover is synchronous, set synchronousFailover instead.',
     )
 }

@@ -52,14 +52,21 @@ const FIRE_TRIGGERS: OwnStatement = { text: 'SET CONSTRAINTS ALL IMMEDIATE' }
 /** The triggers of a plain COMMIT have no timeout either. */
 const NO_TIMEOUT: OwnStatement = { text: 'SET LOCAL statement_timeout = 0' }
 const COMMIT: OwnStatement = { text: 'COMMIT' }
+/** P3: a COMMIT must reach the disk, as PREPARE and phase two always do. A session that waits for no standby still waits for none. */
+const FLUSH: OwnStatement = {
+  text: `SELECT set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off'`,
+}
+/** The same without a condition, which needs no privilege. */
+const SET_FLUSH: OwnStatement = { text: 'SET LOCAL synchronous_commit = local' }
 
-/** What to select before a PREPARE. */
+/** What to select and to write before a PREPARE. */
 interface PrepareOptions {
   readonly hasMarker: boolean
   readonly assignsXid: boolean
   /** See `SLOTS`. */
   readonly countsSlots: boolean
   readonly probes: boolean
+  readonly witness: PostgresWitness | undefined
   /** Whether the branch is known to hold nothing. It gets no witness row, so its transaction may be READ ONLY. */
   readonly isEmpty?: boolean
 }
@@ -67,7 +74,6 @@ interface PrepareOptions {
 /** The statements that end the branches of one database. Those that every branch sends are built once. */
 export class BranchStatements {
   readonly profile: ServerProfile
-  readonly witness: PostgresWitness | undefined
   readonly catalog: PostgresCatalog
   /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
   readonly cachesPosition: boolean
@@ -79,6 +85,7 @@ export class BranchStatements {
   seesForeignWrites: boolean
   /** Whether the server was seen to allow prepared transactions. */
   canPrepare = false
+  allowsUnflushed = false
   /** Ends the SELECT before a PREPARE. */
   readonly #beforePrepare: string
   readonly #identify: OwnStatement
@@ -89,12 +96,11 @@ export class BranchStatements {
   readonly #resetRole: readonly OwnStatement[]
   #insertions: CommitRowInsertions | undefined
 
-  constructor(profile: ServerProfile, witness: PostgresWitness | undefined, clock: Clock) {
+  constructor(profile: ServerProfile, clock: Clock) {
     this.probes = new ProbeSchedule(clock)
     this.profile = profile
     this.maySetConfig = profile.maySetConfig
     this.seesForeignWrites = profile.seesForeignWrites
-    this.witness = witness
     this.catalog = new PostgresCatalog(profile.hasBackslashEscapes, clock)
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
     this.#beforePrepare = this.cachesPosition ? WITH_LSN : profile.withPosition
@@ -106,15 +112,15 @@ export class BranchStatements {
    * Selects the xid and the server's WAL position, and prepares. The role that is current at PREPARE owns the branch, and
    * only it may end it.
    */
-  prepare(gid: Gid, { hasMarker, assignsXid, countsSlots, probes, isEmpty }: PrepareOptions): readonly OwnStatement[] {
+  prepare(gid: Gid, options: PrepareOptions): readonly OwnStatement[] {
+    const { hasMarker, assignsXid, countsSlots, probes, isEmpty, witness } = options
     const more = `${hasMarker ? `, ${BRANCH}` : ''}${countsSlots ? `, ${SLOTS}` : ''}${probes ? `, ${PROBE.beforePrepare}` : ''}`
     const identify =
       assignsXid || more !== ''
         ? { text: `SELECT ${assignsXid ? ASSIGNED_XID : XID}${more}${this.#beforePrepare}` }
         : this.#identify
-    const witness =
-      this.witness === undefined || isEmpty ? [] : [{ text: this.witness.insertion(gid), isUnnamed: true }]
-    return [identify, ...this.#resetRole, ...witness, { text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true }]
+    const row = witness === undefined || isEmpty ? [] : [witness.insertion(gid)]
+    return [identify, ...this.#resetRole, ...row, { text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true }]
   }
 
   /** See `VoteForecast`. Asks again each time, because the operator may have changed the setting. */
@@ -137,8 +143,10 @@ export class BranchStatements {
 
   /** A one-phase commit. @param identifies whether to select what `IDENTIFY` does */
   commit(identifies: boolean, probes: boolean): readonly OwnStatement[] {
-    if (!probes) return identifies ? [IDENTIFY, COMMIT] : [COMMIT]
-    return [...this.#withCheck(`${identifies ? `${IDENTIFY.text},` : 'SELECT'} ${PROBE.beforeCommit}`), COMMIT]
+    const flush = this.maySetConfig ? FLUSH : this.profile.skipsFlush && SET_FLUSH
+    const commit = flush && !this.allowsUnflushed ? [flush, COMMIT] : [COMMIT]
+    if (!probes) return identifies ? [IDENTIFY, ...commit] : commit
+    return [...this.#withCheck(`${identifies ? `${IDENTIFY.text},` : 'SELECT'} ${PROBE.beforeCommit}`), ...commit]
   }
 
   /** See `BEFORE_COMMIT_ROW`. The application's own role may be unable to call `set_config` or to write the row. */

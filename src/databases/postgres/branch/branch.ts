@@ -23,6 +23,7 @@ import { reserveKey, resultStatement } from '../keys.ts'
 import type { PostgresOrderedBranch } from '../ordering/ordered-branch.ts'
 import { confirmWait, readDurably, readProbe } from '../standby-wait.ts'
 import { cachedPosition, readPosition } from '../wal-position.ts'
+import type { PostgresWitness } from '../witness.ts'
 import { type BranchStatements, EXAMINE, EXAMINE_XID, IDENTIFY, IDENTIFY_READER, slotsOf } from './branch-statements.ts'
 import { explainForeignCheck } from './foreign-writes.ts'
 import type { Opening } from './opening.ts'
@@ -39,6 +40,8 @@ interface Parts {
   readonly opening: Opening | undefined
   readonly ordered: PostgresOrderedBranch | undefined
   readonly slots: PreparedSlotGate | undefined
+  /** Undefined if the branch writes no witness row. */
+  readonly witness: PostgresWitness | undefined
 }
 
 interface DeferredRow {
@@ -116,7 +119,7 @@ export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   promiseWitness(): boolean {
-    this.#hasPromisedWitness = this.#parts.statements.witness !== undefined
+    this.#hasPromisedWitness = this.#parts.witness !== undefined
     return this.#hasPromisedWitness
   }
 
@@ -125,7 +128,8 @@ export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   explainPrepare(refusal: unknown): Error {
-    return this.#explain(refusal) ?? explainPrepare(this.#parts.queue.resource, this.#gid, refusal)
+    const { witness, queue } = this.#parts
+    return this.#explain(refusal) ?? witness?.explain(refusal) ?? explainPrepare(queue.resource, this.#gid, refusal)
   }
 
   insertCommitRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
@@ -268,7 +272,7 @@ export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   #sendPrepare(countsSlots: boolean): Promise<PostgresResult> {
-    const { held, statements, queue, ordered } = this.#parts
+    const { held, statements, queue, ordered, witness } = this.#parts
     const holds = queue.work.affectsOthers || this.#holds === 'something'
     const assignsXid = holds || this.#hasPromisedWitness || ordered !== undefined
     const isEmpty = this.#holds === 'nothing' && !assignsXid
@@ -279,12 +283,12 @@ export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
       probes: statements.probes.isDue(held),
       isEmpty,
     }
-    return this.#send(this.#ending(statements.prepare(this.#gid, options)))
+    return this.#send(this.#ending(statements.prepare(this.#gid, { ...options, witness })))
   }
 
   #voteCommit(xid: string, place: unknown): PrepareResult {
     const evidence = evidenceToken(xid, place)
-    const hasWitness = this.#parts.statements.witness !== undefined
+    const hasWitness = this.#parts.witness !== undefined
     return { kind: 'commit', evidence: hasWitness ? withWitnessMark(evidence) : evidence }
   }
 

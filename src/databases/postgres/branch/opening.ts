@@ -1,26 +1,28 @@
 import { assert, type Gid, toError } from '../../../base/index.ts'
-import type { DeferredOpening, IsolationLevel } from '../../sql/index.ts'
-import type { DriverSession, Pipeline } from '../driver.ts'
+import type { BeginOptions, DeferredOpening } from '../../sql/index.ts'
+import { asOneString, type DriverSession, type OwnStatement, type Pipeline } from '../driver.ts'
 import { explainAccess } from '../errors.ts'
-import { SET_CHECK_CONNECTION } from '../setup-check.ts'
+import { SET_CHECK_CONNECTION, type ServerProfile } from '../setup-check.ts'
+
+/** The statements that begin a branch. Their settings end with the transaction, so they are safe behind a pooler. */
+export function beginning({ isolation, idleMsMax }: BeginOptions, profile: ServerProfile): readonly OwnStatement[] {
+  const begin = { text: isolation === undefined ? 'BEGIN' : `BEGIN ISOLATION LEVEL ${isolation.toUpperCase()}` }
+  if (idleMsMax === undefined || idleMsMax >= profile.idleMsMax) return [begin]
+  return [begin, { text: `SET LOCAL idle_in_transaction_session_timeout = ${idleMsMax}`, isUnnamed: true }]
+}
 
 /**
- * The statements that begin a branch without a pipeline. SET LOCAL ends with the transaction, so at the commit this marker shows whether
- * the transaction is still the one that we began.
+ * Begins a branch without a pipeline. At the commit, its marker shows whether the transaction is still the one that we began.
  *
  * @param checksConnection see `SET_CHECK_CONNECTION`
  */
-export function openingSql(gid: Gid, isolation: IsolationLevel | undefined, checksConnection = false): string {
+export function openingSql(gid: Gid, statements: readonly OwnStatement[], checksConnection = false): string {
   const check = checksConnection ? `; ${SET_CHECK_CONNECTION}` : ''
-  return `${beginSql(isolation)}; ${markerSql(gid)}${check}`
+  return `${asOneString(statements)}; ${markerSql(gid)}${check}`
 }
 
 export function markerSql(gid: Gid): string {
   return `SET LOCAL concordat.branch = '${gid}'`
-}
-
-function beginSql(isolation: IsolationLevel | undefined): string {
-  return isolation === undefined ? 'BEGIN' : `BEGIN ISOLATION LEVEL ${isolation.toUpperCase()}`
 }
 
 type OpeningState =
@@ -40,16 +42,16 @@ export class Opening implements DeferredOpening {
   readonly #resource: string
   readonly #held: DriverSession<unknown>
   readonly #pipeline: Pipeline
-  readonly #sql: string
+  readonly #statements: readonly OwnStatement[]
   #state: OpeningState = { kind: 'unsent' }
 
-  constructor(resource: string, held: DriverSession<unknown>, isolation: IsolationLevel | undefined) {
+  constructor(resource: string, held: DriverSession<unknown>, statements: readonly OwnStatement[]) {
     const { pipeline } = held
     assert(pipeline !== undefined, 'only a session with a pipeline defers its BEGIN')
     this.#resource = resource
     this.#held = held
     this.#pipeline = pipeline
-    this.#sql = beginSql(isolation)
+    this.#statements = statements
   }
 
   get isSent(): boolean {
@@ -79,12 +81,12 @@ export class Opening implements DeferredOpening {
     assert(this.#state.kind === 'unsent', 'a branch begins once')
     this.#state = { kind: 'sent' }
     if (isExtended && this.#held.pipeline?.isIdle === true)
-      return this.#pipeline.precede(this.#sql, next, (error) => this.#answered(error, true))
+      return this.#pipeline.precede(this.#statements, next, (error) => this.#answered(error, true))
     const proceed = (error?: unknown): T | PromiseLike<T> => {
       this.#answered(error, false)
       return error === undefined ? next() : Promise.reject(this.failure)
     }
-    return this.#held.run(this.#sql).then(() => proceed(), proceed)
+    return this.#held.run(asOneString(this.#statements)).then(() => proceed(), proceed)
   }
 
   #answered(error: unknown, isPipelined: boolean): void {

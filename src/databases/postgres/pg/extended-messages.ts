@@ -27,12 +27,6 @@ function named(name: string): Named {
   return { name, call: out.finish() }
 }
 
-/** Encodes a statement that shares the Sync of the next query. */
-export function encodePrelude(text: string, prepared: Set<string> | undefined): Buffer {
-  if (prepared?.has(text) === true) return names.get(text)!.call
-  return encodeStatements([{ text }], prepared, { described: undefined, syncs: false })
-}
-
 /**
  * Encodes statements that the server runs in order. After an error it skips all messages up to the next Sync.
  *

@@ -3,7 +3,7 @@ import { classify, mayUseInternals, POSTGRES_SYNTAX, versionOf } from '../../sql
 import type { OwnStatement, Pipeline, PostgresResult, Row } from '../driver.ts'
 import { noteSurvived, sqlStateOf } from '../errors.ts'
 import { valueFrom } from '../result-values.ts'
-import { encodePrelude, encodeStatements } from './extended-messages.ts'
+import { encodeStatements } from './extended-messages.ts'
 import type { PgClientShape } from './shapes.ts'
 
 // The optional use of the private members of `pg`. internals.ts has those that are always used.
@@ -51,7 +51,7 @@ interface Batch {
   error?: Error
 }
 
-/** Receives the result of a statement that was written ahead of a query of the client. */
+/** Receives the result of the statements that were written ahead of a query of the client. */
 type Prelude = (error: Error | undefined) => void
 
 /** The command tags after which the session may lack our prepared statements. */
@@ -88,6 +88,8 @@ export class PgPipeline implements Pipeline {
   #endsInTransaction = -1
   #batch: Batch | undefined
   #prelude: Prelude | undefined
+  /** The number of its statements that are not complete. */
+  #preludeLength = 0
 
   private constructor(client: PgClientShape, connection: Connection, pool: object) {
     this.#client = client
@@ -136,8 +138,9 @@ export class PgPipeline implements Pipeline {
     })
   }
 
-  precede<T>(text: string, query: () => T, ended: Prelude): T {
-    const bytes = encodePrelude(text, this.#reusable())
+  precede<T>(statements: readonly OwnStatement[], query: () => T, ended: Prelude): T {
+    const bytes = encodeStatements(statements, this.#reusable(), { described: undefined, syncs: false })
+    this.#preludeLength = statements.length
     this.#prelude = ended
     this.#stream.cork()
     try {
@@ -202,6 +205,7 @@ export class PgPipeline implements Pipeline {
       case 'bindComplete':
         return true
       case 'commandComplete':
+        if (--this.#preludeLength > 0) return true
         this.#prelude = undefined
         ended(undefined)
         return true

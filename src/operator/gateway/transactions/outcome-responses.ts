@@ -71,7 +71,7 @@ function abortedBody(txid: Txid, outcome: Aborted): object {
   const retryable = reason !== 'votedAbort' && reason !== 'requested'
   const isUnprepared = reason === 'votedAbort' && name !== participant
   const why = isUnprepared
-    ? `its branch in ${name} is not prepared. Run the statements of "prepare" before the commit, on the connection to that database. After an earlier error in the transaction, PREPARE TRANSACTION rolls back without an error`
+    ? `its branch in ${name} is not prepared. Run the statements of "prepare" before the commit, on the connection to that database. After an earlier error in the transaction, PREPARE TRANSACTION rolls back without an error. In MySQL and MariaDB, innodb_flush_log_at_trx_commit must be 1`
     : `${name === undefined ? '' : `${name} `}${REASONS[reason]}`
   const message =
     cause.code === undefined

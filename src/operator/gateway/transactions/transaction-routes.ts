@@ -174,12 +174,11 @@ export function statementsFor(
   branch: BranchId,
 ): { readonly begin: readonly string[]; readonly prepare: readonly string[] } {
   const gid = makeGid(cluster, txid, branch)
-  if (database.kind === 'postgres') return { begin: ['BEGIN'], prepare: [`PREPARE TRANSACTION '${gid}'`] }
-  const xid = `'cdt_${cluster}_${txid}','${branch}',1`
   const table = configuredWitnessTable(database)
-  // The witness row later proves that the branch committed. It is written only if configured, because a caller may lack
-  // the privilege.
-  const witness =
-    table === undefined ? [] : [`INSERT INTO ${table} (gid, made_ms) VALUES ('${gid}', ${txidTimeMs(txid)})`]
-  return { begin: [`XA START ${xid}`], prepare: [...witness, `XA END ${xid}`, `XA PREPARE ${xid}`] }
+  const witness = (row: string): readonly string[] => (table === undefined ? [] : [`INSERT INTO ${table} ${row}`])
+  if (database.kind === 'postgres')
+    return { begin: ['BEGIN'], prepare: [...witness(`(gid) VALUES ('${gid}')`), `PREPARE TRANSACTION '${gid}'`] }
+  const xid = `'cdt_${cluster}_${txid}','${branch}',1`
+  const row = witness(`(gid, made_ms) VALUES ('${gid}', ${txidTimeMs(txid)})`)
+  return { begin: [`XA START ${xid}`], prepare: [...row, `XA END ${xid}`, `XA PREPARE ${xid}`] }
 }
