@@ -1,5 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { BeginOptions, BranchSession, Resource } from '../../src/databases/sql/resource.ts'
+import { isRetryable } from '../../src/databases/sql/retryable.ts'
 import { newIdentity } from './resource.contract.ts'
 
 type Rows = readonly Record<string, unknown>[]
@@ -36,6 +37,13 @@ const FUNCTIONS = {
     'CREATE FUNCTION take(k int) RETURNS int DETERMINISTIC BEGIN UPDATE seats SET n = n + 1 WHERE id = k; RETURN 1; END',
     'CREATE FUNCTION hold(k int) RETURNS int DETERMINISTIC BEGIN DECLARE m int; SELECT n INTO m FROM seats WHERE id = k FOR UPDATE; RETURN m; END',
   ],
+}
+
+/** Sends a statement without parameters, in any driver. */
+async function text({ session }: BranchSession<unknown>, sql: string): Promise<Rows> {
+  const client = session as Record<'query' | 'unsafe', (sql: string) => Promise<Rows | { readonly rows: Rows }>>
+  const result = await client[typeof session === 'function' ? 'unsafe' : 'query'](sql)
+  return 'rows' in result ? result.rows : ((Array.isArray(result[0]) ? result[0] : result) as Rows)
 }
 
 /** What a joined call needs from the branches of a SQL database. */
@@ -146,6 +154,43 @@ export function joinedBranchContract(
       await inDoubt.abort(holder.identity)
       await Promise.all([ended, ...waiters.map(({ branch }) => branch.abort())])
       expect(await blockers()).toEqual([[], []])
+    })
+
+    test('waits only briefly for a row or a table, and leaves the session unchanged', async () => {
+      const { own, inDoubt, begin, call } = await open()
+      const limits = `${SESSION}, ${isPostgres ? "current_setting('lock_timeout')" : '@@innodb_lock_wait_timeout, @@lock_wait_timeout'}`
+      const session = await own.query(limits)
+      const holder = await call(UPDATE)
+      const { branch, send } = await begin({ lockWaitMs: 20 })
+      expect(
+        Object.values((await text(branch, limits))[0]!)
+          .slice(1)
+          .map(String),
+      ).toEqual(isPostgres ? ['20ms'] : ['1', '1'])
+      await expect(send(UPDATE)).rejects.toSatisfy(isRetryable)
+      await Promise.all([branch.abort(), inDoubt.abort(holder.identity)])
+      expect(await own.query(limits)).toEqual(session)
+    })
+
+    test('has a caller whose open branch shows that it runs', async () => {
+      const { own, other, begin } = await open()
+      const store = other.resource.decisionStore!({ table: 'decision', create: true })
+      const session = await own.query(SESSION)
+      for (const first of ['call', 'savepoint', 'setting'] as const) {
+        const { identity, branch, send } = await begin({ detaches: false, showsRunning: true })
+        const isRunning = (txid = identity.txid) => store.transact((tables) => tables.isRunning!(txid))
+        if (first === 'setting' && isPostgres) await text(branch, 'SET TRANSACTION ISOLATION LEVEL SERIALIZABLE')
+        if (first === 'savepoint') for (const sql of ['SAVEPOINT s', 'ROLLBACK TO SAVEPOINT s']) await text(branch, sql)
+        else await Promise.all([branch.beginNow!(), first === 'call' && send(UPDATE)])
+        expect(await Promise.all([isRunning(), isRunning(), isRunning(newIdentity().txid)]), first).toEqual([
+          true,
+          true,
+          false,
+        ])
+        await (first === 'call' ? branch.commitOnePhase() : branch.abort())
+        expect(await own.query(SESSION)).toEqual(session)
+        expect(await isRunning(), first).toBe(false)
+      }
     })
 
     test('is ended through a pool that its waiters fill, also after a crash', async () => {

@@ -3,6 +3,7 @@ import type { CommitRow, DecisionDialect, InsertResult, Query, TableNames, Table
 import { formatNames, mysqlJoinedDelete } from '../sql/index.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { errnoOf, isDenied, isInaccessible } from './errors.ts'
+import { isLockHeld } from './opening.ts'
 import { isReplica } from './setup-check.ts'
 
 /** The server's address and files. Its start time would be too slow to read for every commit row. */
@@ -33,6 +34,7 @@ async function setTemporarily(
 export class MysqlDecisions implements DecisionDialect<MysqlPooledSession<unknown>> {
   readonly kind = 'mysql'
   readonly randomId = 'UUID()'
+  readonly isRunning = isLockHeld
   /** A replica has another id than its source. MariaDB has no UUID. */
   #timeline = '@@server_id'
 

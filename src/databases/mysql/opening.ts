@@ -1,4 +1,5 @@
-import type { BeginOptions, BranchIdentity } from '../sql/index.ts'
+import type { Txid } from '../../base/index.ts'
+import type { BeginOptions, BranchIdentity, Query } from '../sql/index.ts'
 import { ResourceMisconfiguredError } from '../sql/index.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { errnoOf } from './errors.ts'
@@ -24,12 +25,21 @@ export async function beginXa(
   held: MysqlPooledSession<unknown>,
   { resource, allowsUnflushed, isMariadb, hasServerSessionId }: Server,
   identity: BranchIdentity,
-  { isolation, idleMsMax }: BeginOptions,
+  { isolation, idleMsMax, lockWaitMs, showsRunning }: BeginOptions,
 ): Promise<void> {
   const settings = allowsUnflushed ? [] : [CHECK_FLUSH]
-  if (idleMsMax !== undefined) {
-    const limit = `CAST(LEAST(@@SESSION.wait_timeout, ${Math.ceil(idleMsMax / 1_000)}) AS UNSIGNED)`
-    settings.push('@concordat_idle = @@SESSION.wait_timeout', `SESSION wait_timeout = ${limit}`)
+  const restored: string[] = []
+  const limits = { wait_timeout: idleMsMax, innodb_lock_wait_timeout: lockWaitMs, lock_wait_timeout: lockWaitMs }
+  for (const [name, ms] of Object.entries(limits)) {
+    if (ms === undefined) continue
+    const limit = `CAST(LEAST(@@SESSION.${name}, ${Math.ceil(ms / 1_000)}) AS UNSIGNED)`
+    settings.push(`@concordat_own_${name} = @@SESSION.${name}`, `SESSION ${name} = ${limit}`)
+    restored.push(`SESSION ${name} = @concordat_own_${name}`)
+  }
+  if (showsRunning) {
+    // Last, so that a failed check of the flush takes no lock.
+    settings.push(`@concordat_runs = GET_LOCK(${lockOf(identity.txid)}, 0)`)
+    restored.push(`@concordat_runs = RELEASE_LOCK(${lockOf(identity.txid)})`)
   }
   const statements = settings.length === 0 ? [] : [`SET ${settings.join(', ')}`]
   if (isolation !== undefined) statements.push(`SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`)
@@ -41,5 +51,14 @@ export async function beginXa(
   } catch (error) {
     throw errnoOf(error) === OUT_OF_RANGE ? new ResourceMisconfiguredError(resource, UNFLUSHED) : error
   }
-  if (idleMsMax !== undefined) held.beforeRelease('SET SESSION wait_timeout = @concordat_idle')
+  if (restored.length > 0) held.beforeRelease(`SET ${restored.join(', ')}`)
+}
+
+/** See `DecisionTables.isRunning`. Takes no lock itself. */
+export async function isLockHeld(query: Query, txid: Txid): Promise<boolean> {
+  return (await query(`SELECT IS_USED_LOCK(${lockOf(txid)}) AS owner LIMIT 1`))[0]?.owner !== null
+}
+
+function lockOf(txid: Txid): string {
+  return `'concordat_${txid}'`
 }

@@ -1,6 +1,7 @@
 import type { Claim } from '../../protocol/index.ts'
 import type { DecisionDialect, Query, RefusedInsert, TableNames, TablesProblem } from '../sql/index.ts'
 import { HIDDEN_TIMELINE } from '../sql/index.ts'
+import { isLockHeld } from './branch/running-lock.ts'
 import { literal } from './driver.ts'
 import { isRefusal, sqlStateOf, standbyError } from './errors.ts'
 import { assertAllVisible, HiddenRowsError, hasRowSecurity } from './row-security.ts'
@@ -20,6 +21,7 @@ const LOCK_TIMEOUT_MS = 200
 export class PostgresDecisions implements DecisionDialect {
   readonly kind = 'postgres'
   readonly randomId = 'gen_random_uuid()'
+  readonly isRunning = isLockHeld
   /** Some managed servers don't reveal it. */
   #timeline = TIMELINE
   /** As of the last `locate`. */

@@ -23,6 +23,7 @@ import { EagerWatch } from './branch/eager-watch.ts'
 import { explainInvisibleWrites, seesForeignWrites } from './branch/foreign-writes.ts'
 import { MarkerKeeper } from './branch/marker-keeper.ts'
 import { beginning, markerSql, Opening, openingSql } from './branch/opening.ts'
+import { RunningLock } from './branch/running-lock.ts'
 import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
 import type { DriverSession, PostgresDriver } from './driver.ts'
@@ -297,7 +298,9 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     const { syntax, hasEagerServer } = statements.catalog
     const rules = ordering === undefined ? postgresRules(syntax) : orderedRules(postgresRules(syntax))
     const eager = hasEagerServer ? new EagerWatch(statements, held.run) : undefined
-    const checks = defers ? eager : new MarkerKeeper(markerSql(gid), syntax, held.run, eager)
+    const watches = defers ? eager : new MarkerKeeper(markerSql(gid), syntax, held.run, eager)
+    const showsRunning = options.showsRunning === true && statements.profile.mayLock
+    const checks = showsRunning ? new RunningLock(identity.txid, held, opening, watches) : watches
     const readModes = () => modesOf(held)
     const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, readModes })
     const ordered = ordering && new PostgresOrderedBranch(this.ordering, held, queue)

@@ -46,6 +46,10 @@ export interface ServerProfile {
   readonly skipsFlush: boolean
   /** Their `idle_in_transaction_session_timeout`, or infinity. */
   readonly idleMsMax: number
+  /** Their `lock_timeout`, or infinity. */
+  readonly lockWaitMs: number
+  /** Whether every role may take a `RunningLock`. */
+  readonly mayLock: boolean
   /** See WITH_POSITION and WITH_START_TIME. */
   readonly withPosition: string
   /** Whether the server accepts `CHECK_CONNECTION`: from version 14, except on Windows. */
@@ -64,11 +68,13 @@ const TRY_CHECK = `SELECT ${CHECK_CONNECTION} AS checks WHERE current_setting('$
 const SESSION = `SELECT pg_backend_pid() AS id, current_setting('role') AS role,
   current_setting('standard_conforming_strings') AS standard, current_setting('synchronous_commit') AS flush,
   (extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval) * 1000)::int AS idle,
+  (extract(epoch FROM current_setting('lock_timeout')::interval) * 1000)::int AS wait,
+  has_function_privilege('public', 'pg_catalog.pg_try_advisory_xact_lock_shared(int, int)', 'execute') AS may_lock,
   has_function_privilege('public', 'pg_catalog.set_config(text, text, boolean)', 'execute') AS may_set`
 
 export async function readServerProfile(resource: string, session: DriverSession<unknown>): Promise<ServerProfile> {
   const { run } = session
-  const { id, role, standard, flush, idle, may_set } = (await run(SESSION)).rows[0] ?? {}
+  const { id, role, standard, flush, idle, wait, may_lock, may_set } = (await run(SESSION)).rows[0] ?? {}
   const known = {
     hasServerSessionId: hasServerSessionId(session, id),
     role: String(role),
@@ -77,6 +83,8 @@ export async function readServerProfile(resource: string, session: DriverSession
     hasBackslashEscapes: standard === 'off',
     skipsFlush: flush === 'off',
     idleMsMax: Number(idle) || Number.POSITIVE_INFINITY,
+    lockWaitMs: Number(wait) || Number.POSITIVE_INFINITY,
+    mayLock: may_lock === true,
     checksConnection: (await firstRowIfAllowed(run, TRY_CHECK)) !== undefined,
   }
   const warning = await unprivilegedCoordinators(run)

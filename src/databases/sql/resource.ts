@@ -89,7 +89,7 @@ export interface BeginOptions {
   readonly idleMsMax?: number
   /** Whether the branch needs no witness row if it is prepared. MySQL writes one anyway, because it has no other evidence. */
   readonly needsNoWitness?: boolean
-  /** How long a statement may wait for a lock. Default: the session's setting. */
+  /** How long a statement may wait for a lock, unless the session's limit is shorter. MySQL rounds it up to seconds. */
   readonly lockWaitMs?: number | undefined
   /** Whether another process ends the branch after PREPARE. The session then returns to its pool at `handOver`. */
   readonly detaches?: boolean
@@ -156,7 +156,7 @@ export interface BranchSession<Session>
    */
   escapesOnAbort?(): Promise<boolean>
 
-  /** Begins the database's transaction now, if `mayDeferBegin` has put that off. */
+  /** With `showsRunning`: makes sure that the lock is held. PostgreSQL otherwise takes it with the first query or savepoint. */
   beginNow?(): Promise<void> | undefined
 
   /** Makes `prepare` vote commit even if the branch wrote nothing, so that `PreparedBranches.evidence` can tell how it ends. Call it before `prepare`. */

@@ -28,6 +28,7 @@ import { type BranchStatements, EXAMINE, EXAMINE_XID, IDENTIFY, IDENTIFY_READER,
 import { explainForeignCheck } from './foreign-writes.ts'
 import type { Opening } from './opening.ts'
 import { endPrepared } from './phase-two.ts'
+import { RunningLock } from './running-lock.ts'
 
 const READ_ONLY: PrepareResult = { kind: 'readOnly' }
 
@@ -121,6 +122,11 @@ export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   promiseWitness(): boolean {
     this.#hasPromisedWitness = this.#parts.witness !== undefined
     return this.#hasPromisedWitness
+  }
+
+  beginNow(): Promise<void> | undefined {
+    const { checks, queue } = this.#parts
+    return checks instanceof RunningLock ? checks.takeNow(queue) : undefined
   }
 
   rename(gid: Gid): void {

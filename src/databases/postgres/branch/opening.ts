@@ -5,10 +5,15 @@ import { explainAccess } from '../errors.ts'
 import { SET_CHECK_CONNECTION, type ServerProfile } from '../setup-check.ts'
 
 /** The statements that begin a branch. Their settings end with the transaction, so they are safe behind a pooler. */
-export function beginning({ isolation, idleMsMax }: BeginOptions, profile: ServerProfile): readonly OwnStatement[] {
+export function beginning(
+  { isolation, idleMsMax, lockWaitMs }: BeginOptions,
+  profile: ServerProfile,
+): readonly OwnStatement[] {
   const begin = { text: isolation === undefined ? 'BEGIN' : `BEGIN ISOLATION LEVEL ${isolation.toUpperCase()}` }
-  if (idleMsMax === undefined || idleMsMax >= profile.idleMsMax) return [begin]
-  return [begin, { text: `SET LOCAL idle_in_transaction_session_timeout = ${idleMsMax}`, isUnnamed: true }]
+  const shorten = (name: string, ms: number | undefined, ownMs: number): readonly OwnStatement[] =>
+    ms === undefined || ms >= ownMs ? [] : [{ text: `SET LOCAL ${name} = ${Math.ceil(ms)}`, isUnnamed: true }]
+  const idle = shorten('idle_in_transaction_session_timeout', idleMsMax, profile.idleMsMax)
+  return [begin, ...idle, ...shorten('lock_timeout', lockWaitMs, profile.lockWaitMs)]
 }
 
 /**
@@ -42,7 +47,7 @@ export class Opening implements DeferredOpening {
   readonly #resource: string
   readonly #held: DriverSession<unknown>
   readonly #pipeline: Pipeline
-  readonly #statements: readonly OwnStatement[]
+  #statements: readonly OwnStatement[]
   #state: OpeningState = { kind: 'unsent' }
 
   constructor(resource: string, held: DriverSession<unknown>, statements: readonly OwnStatement[]) {
@@ -75,6 +80,11 @@ export class Opening implements DeferredOpening {
   /** Whether BEGIN shared the round trip of the first statement. */
   get isPipelined(): boolean {
     return this.#state.kind === 'begun' && this.#state.isPipelined
+  }
+
+  /** Call it before `send`. The statement's rows are ignored. */
+  add(statement: OwnStatement): void {
+    this.#statements = [...this.#statements, statement]
   }
 
   send<T>(next: () => T | PromiseLike<T>, isExtended = false): T | PromiseLike<T> {

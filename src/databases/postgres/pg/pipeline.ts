@@ -203,6 +203,7 @@ export class PgPipeline implements Pipeline {
       case 'closeComplete':
       case 'parseComplete':
       case 'bindComplete':
+      case 'dataRow':
         return true
       case 'commandComplete':
         if (--this.#preludeLength > 0) return true

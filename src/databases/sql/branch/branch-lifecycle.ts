@@ -141,6 +141,10 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
     return gids !== undefined && this.underWay === underWay ? gids : []
   }
 
+  beginNow(): Promise<void> | undefined {
+    return this.#state.kind === 'open' ? this.#parts.steps.beginNow?.() : undefined
+  }
+
   leaveEvidence(): void {
     this.#leavesEvidence = true
   }

@@ -43,6 +43,7 @@ export interface BranchSteps<Session extends PooledSession> {
   /** See `VoteForecast`. */
   prepareObstacle?(held: Session): Promise<string | undefined> | undefined
   promiseWitness?(): boolean
+  beginNow?(): Promise<void> | undefined
   /** Sets the gid under which the branch is prepared. Absent if the server knows the gid from the beginning. */
   rename?(gid: Gid): void
   /** See `DecisionStore`. @throws what the driver threw */

@@ -54,6 +54,7 @@ export interface DecisionDialect<Session = never> {
   deleteCommitRows(table: string, txids: readonly Txid[]): string
   deleteClaims(table: string, claims: readonly Claim[]): string
   problemOf(error: unknown): TablesProblem | undefined
+  isRunning(query: Query, txid: Txid): Promise<boolean>
 }
 
 /** The statements of one transaction on the decision tables. */
@@ -89,6 +90,10 @@ export class SqlDecisionTables implements DecisionTables {
 
   async read(txid: Txid): Promise<DecisionRow | undefined> {
     return (await this.#decisions(`txid = '${txid}' LIMIT 1`))[0]
+  }
+
+  isRunning(txid: Txid): Promise<boolean> {
+    return this.#dialect.isRunning(this.#query, txid)
   }
 
   async lock(txid: Txid, isProven = false): Promise<'commit' | 'abort' | 'locked'> {
