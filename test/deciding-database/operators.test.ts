@@ -231,7 +231,7 @@ test('doctor checks both kinds of servers, the user’s privileges, and every pa
   await app.hotels.query('GRANT INSERT ON concordat_witness TO app')
   expect(await ofWitness()).toEqual([])
   await app.hotels.query('DROP TABLE concordat_witness; REVOKE CREATE ON SCHEMA public FROM PUBLIC')
-  expect(await ofWitness(), 'they are off by default').toEqual([])
+  expect(await ofWitness(), 'the user may not create the table').toEqual(['warning witnessUnusable'])
 })
 
 test('the witness rows of a real application in MariaDB raise no false alarm', {

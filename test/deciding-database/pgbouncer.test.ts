@@ -25,7 +25,9 @@ describe('PostgreSQL decides behind PgBouncer, with max_prepared_transactions = 
     const replicas = [1, 2].map(() => new ReplicaProcess(app, { urls, keepMs: 1_000 }))
     const ids = Array.from({ length: 40 }, (_, index) => index)
     const txids = await Promise.all(ids.map((id) => replicas[id % 2]!.book(id, { attempts: 10 })))
-    const repeats = await Promise.all(replicas.map((replica) => replica.book(40, { attempts: 10, key: 'a' })))
+    const repeats = await Promise.all(
+      replicas.map((replica) => replica.book(40, { attempts: 10, key: 'a', scope: 'test' })),
+    )
     expect(repeats[0]).toBe(repeats[1])
     await expectSettled(app, [...ids, 40])
     await ages([...txids, ...repeats].toSorted().at(-1)!)

@@ -186,10 +186,10 @@ describe('resolve()', () => {
         `INSERT INTO concordat_decision_claim VALUES ${all.map((at) => `(${at}, 1, 2, 'a b', 'hotels')`)}`,
       )
       await Promise.all([1, 2, 3, 4].map(() => app.replica().concordat.resolve()))
-      expect([await app.decisions(), await app.flights.query('SELECT 1 FROM concordat_decision_claim')]).toEqual([
-        [],
-        [],
-      ])
+      expect([
+        await app.decisions(),
+        await app.flights.query('SELECT 1 FROM concordat_decision_claim WHERE from_ms = 1'),
+      ]).toEqual([[], []])
     },
   )
 

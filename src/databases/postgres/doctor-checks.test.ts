@@ -45,10 +45,9 @@ async function examine(
   server: LocalServer,
   user = 'postgres',
   clock: Clock = systemClock,
-  witness?: boolean | string,
+  witness = false,
 ): Promise<readonly Observation[]> {
-  const options = witness === undefined ? {} : { witness }
-  const resource = await postgresFromUrl(urlOf(server, user), { name: 'flights', clock, ...options })
+  const resource = await postgresFromUrl(urlOf(server, user), { name: 'flights', clock, witness })
   try {
     return await resource.inspection!.examine()
   } finally {
@@ -78,7 +77,7 @@ test('a server as it comes, tuned for speed, is told what each setting loses', a
   for (const { level, advice } of found) if (level !== 'ok') expect(advice).toMatch(/^[A-Z].*\.$/)
   expect(found.find(({ what }) => what === 'preparedTransactionsOff')?.advice).toMatch(/restart PostgreSQL/)
   expect(found.find(({ what }) => what === 'synchronousCommit')?.message).toMatch(
-    /reported as committed before it is on disk/,
+    /a crash loses the latest writes outside of transactions/,
   )
 })
 

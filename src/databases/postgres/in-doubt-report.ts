@@ -13,6 +13,7 @@ import { PREPARED_AGE } from './in-doubt.ts'
 import { isHelper } from './ordering/helper-sql.ts'
 import { mayActAs } from './privileges.ts'
 import { elementsOf } from './result-values.ts'
+import { DEFAULT_WITNESS_TABLE } from './witness.ts'
 
 const SLOTS = `SELECT current_setting('max_prepared_transactions')::int AS max,
   pg_has_role(current_user, 'pg_read_all_stats', 'USAGE') AS sees_all`
@@ -43,7 +44,7 @@ const TABLE_NAME = `c.relnamespace::regnamespace || '.' || quote_ident(c.relname
  * compare every lock with every branch.
  */
 const HELD = `SELECT l.virtualtransaction AS owner, l.transactionid::text AS xid, ${TAG} AS tag, l.mode,
-    CASE WHEN c.relkind IN ('r', 'p', 'm', 'f') AND c.relnamespace <> 'pg_catalog'::regnamespace
+    CASE WHEN c.relkind IN ('r', 'p', 'm', 'f') AND c.relnamespace <> 'pg_catalog'::regnamespace AND c.relname <> '${DEFAULT_WITNESS_TABLE}'
       THEN ${TABLE_NAME} END AS table_name
   FROM pg_locks l
   LEFT JOIN pg_class c ON l.locktype = 'relation' AND c.oid = l.relation AND l.database = ${THIS_DATABASE}

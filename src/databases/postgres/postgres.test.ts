@@ -242,7 +242,8 @@ describe('PostgreSQL', () => {
 
   test('a gid that is taken already is refused (42710)', async () => {
     const identity = newIdentity()
-    const [first, second] = [await resource.begin(identity), await resource.begin(identity)]
+    // The second witness row would wait for the first.
+    const [first, second] = [await resource.begin(identity), await resource.begin(identity, { needsNoWitness: true })]
     await first.session.query('INSERT INTO t VALUES (1)')
     await second.session.query('INSERT INTO t VALUES (1)')
     expect(await first.prepare()).toMatchObject({ kind: 'commit' })

@@ -275,7 +275,7 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     statements.seesForeignWrites ||= await seesForeignWrites(held.run)
     const problem = statements.seesForeignWrites ? undefined : await explainInvisibleWrites(held.run)
     if (problem !== undefined) throw new ResourceMisconfiguredError(this.name, problem)
-    if (witness?.isEnsured === false && statements.canPrepare) await witness.ensure(held.run)
+    if (witness?.isEnsured === false) await witness.ensure(held.run)
     if (isStale) await statements.catalog.refresh(held.run)
   }
 

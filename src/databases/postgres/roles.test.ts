@@ -24,6 +24,7 @@ beforeAll(async () => {
     CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO fired VALUES (current_user); RETURN NULL; END $$;
     CREATE CONSTRAINT TRIGGER late AFTER INSERT ON t DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note();
     CREATE TABLE once (k int UNIQUE DEFERRABLE INITIALLY DEFERRED); GRANT ALL ON once TO public;
+    CREATE TABLE concordat_witness (gid text COLLATE "C" PRIMARY KEY); GRANT ALL ON concordat_witness TO public;
   `)
 })
 // What an earlier test left prepared must not keep this one waiting.

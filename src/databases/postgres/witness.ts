@@ -6,7 +6,7 @@ import { isRefusal, sqlStateOf } from './errors.ts'
 import { elementsOf } from './result-values.ts'
 import { assertAllVisible } from './row-security.ts'
 
-const DEFAULT_TABLE = 'concordat_witness'
+export const DEFAULT_WITNESS_TABLE = 'concordat_witness'
 /** A standby keeps its start time when it is promoted. */
 const SERVER_RUN = `SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ', pg_is_in_recovery()) AS run`
 /** The characters of a txid that hold its time. */
@@ -36,7 +36,7 @@ export class PostgresWitness {
   /** @param option `witness` of `postgres()`. @throws ResourceMisconfiguredError */
   static of(resource: string, option: boolean | string = true): PostgresWitness | undefined {
     if (option === false) return undefined
-    const name = option === true ? DEFAULT_TABLE : option
+    const name = option === true ? DEFAULT_WITNESS_TABLE : option
     if (!/^\w{1,63}(\.\w{1,63})?$/.test(name)) {
       const what = `the witness table's name ${JSON.stringify(name)} is not a plain identifier such as app.witness.`
       throw new ResourceMisconfiguredError(resource, what)
@@ -115,9 +115,10 @@ export class PostgresWitness {
       AND bool_or(mode = 'RowExclusiveLock' AND relation = to_regclass('${this.#table}')))`
   }
 
-  /** A row that is hidden only fails to prove it. */
+  /** A row that is hidden, or that this user may not read, only fails to prove it. */
   async provesCommit(run: Run, gid: Gid): Promise<boolean> {
-    return (await this.exists(run)) && (await this.#match(run, [gid])).present.includes(gid)
+    const read = async () => (await this.exists(run)) && (await this.#match(run, [gid])).present.includes(gid)
+    return read().catch((error) => (sqlStateOf(error) === '42501' ? false : Promise.reject(error)))
   }
 
   /** The rows of `gids`. @throws HiddenRowsError */
