@@ -1,12 +1,10 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { parseBranchId, parseClusterId, silentLogger } from '../../src/base/index.ts'
-import { JoinedTransaction, JoinedWork } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
 import { OutboxTable } from '../../src/workflows/messages/storage/outbox-table.ts'
 import { TXIDS } from '../support/base/txids.ts'
-import { VirtualClock } from '../support/base/virtual-clock.ts'
+import { joinedCall } from '../support/joined-call.ts'
 import { Broker, type MessagesWorld } from '../support/messages/messages.ts'
 
 /** When a message may leave, on a real database. */
@@ -65,15 +63,7 @@ export function otherBranchesContract(driver: string, world: () => MessagesWorld
     const table = new OutboxTable(concordat, words.resource, 'joined')
     await table.open(true)
     const txid = TXIDS[1]!
-    const work = new JoinedWork(new VirtualClock(), () => 0, silentLogger)
-    const finisher = work.finisher({ ack: () => {}, abort: async () => {} } as never)
-    const joined = new JoinedTransaction({
-      ticket: { cluster: parseClusterId('shop'), txid, call: 1, numbers: [parseBranchId(63)], timeoutMs: 30_000 },
-      work,
-      slackMs: 0,
-      resource: () => ({ participant: 'shop', finisher, ack: () => {} }) as never,
-    })
-    onTestFinished(() => joined.expire())
+    const joined = joinedCall(txid, [words.resource])
     const rows = await joined.call(async () => {
       for (const value of [1, 2]) await events.send({ topic: 'joined', value })
       return table.waiting(table.plainly, { limit: 10 })

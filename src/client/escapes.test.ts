@@ -4,6 +4,7 @@ import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { FakeFleet } from '../../lab/support/client/fake-coordinators.ts'
 import { type MemoryBranch, MemoryResource } from '../../lab/support/client/memory-resource.ts'
 import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { silentLogger, sleep, systemClock } from '../base/index.ts'
 import { BranchEscapedError, BranchOutcomeUnknownError } from '../databases/sql/index.ts'
 import { joining } from '../participant/joining/index.ts'
@@ -23,7 +24,7 @@ beforeEach(() => {
   logger.error.mockClear()
   coordinators = new ScriptedCoordinators()
   coordinators.commit = coordinators.inquire = async () => ABORTED
-  concordat = Concordat.over(coordinators, { logger })
+  concordat = Concordat.over(coordinators, { logger, secret: SECRET })
   return () => concordat.close()
 })
 
@@ -168,6 +169,7 @@ async function serve(leave: (branch: MemoryBranch) => void): Promise<string> {
   const joins = await joining({
     coordinators: addresses,
     cluster: fleet.clusterId,
+    secret: SECRET,
     resources: [flights],
     logger,
     closeTimeoutMs: 1,

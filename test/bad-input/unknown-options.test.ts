@@ -1,5 +1,6 @@
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { Concordat } from '../../src/exports/concordat.ts'
 import { httpParticipant } from '../../src/exports/http.ts'
 import { joining } from '../../src/exports/joining.ts'
@@ -32,7 +33,11 @@ test.each<[string, readonly string[], Call]>([
   ['Concordat.embedded', ['clusterId', 'dataDir'], (more) => Concordat.embedded({ data: testFolder(), ...more })],
   ['outcome', ['wait'], (more, { concordat }) => concordat.outcome(TXID, more)],
   ['kv', ['clusterId'], (more) => kv({ name: 'a', address: NOWHERE, ...more })],
-  ['joining', ['clusterId'], (more, { database }) => joining({ ...member, resources: [database], ...more })],
+  [
+    'joining',
+    ['clusterId'],
+    (more, { database }) => joining({ ...member, secret: SECRET, resources: [database], ...more }),
+  ],
   ['participant', ['clusterId'], (more) => participant({ ...service(), ...member, ...more })],
   ['httpParticipant', ['clusterId'], (more) => httpParticipant({ ...service(), credentials: 'none', ...more })],
   [

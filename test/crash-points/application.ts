@@ -7,7 +7,7 @@ import { ACCOUNTS, openBanks } from '../support/banks.support.ts'
 import { pause } from '../support/waiting.support.ts'
 import type { Booking } from './joined-service.ts'
 import { loseAnswers } from './lost-answers.ts'
-import type { Deed, News, Order, Places } from './messages.ts'
+import { type Deed, type News, type Order, type Places, SECRET } from './messages.ts'
 
 const places = JSON.parse(process.argv[2] ?? '') as Places
 // The libraries never look at the environment: this program arms itself.
@@ -20,7 +20,12 @@ const CALL_MS = 1_000
 
 const banks = openBanks(places.banks)
 const ledger = kv({ name: 'ledger', address: places.ledger, timeoutMs: 2_000 })
-const concordat = new Concordat({ coordinators: places.coordinators, name: 'application', closeTimeoutMs: 500 })
+const concordat = new Concordat({
+  coordinators: places.coordinators,
+  secret: SECRET,
+  name: 'application',
+  closeTimeoutMs: 500,
+})
 const MOVING: readonly Deed[] = ['transfer', 'joined', 'purse']
 const ALL = [...banks.map(({ name }) => name), 'ledger', 'seats', 'savings']
 

@@ -15,7 +15,7 @@ const ROWS: readonly Row[] = [
   { point: 'database.commit.sent', victim: 'application', way: 'server' },
   { point: 'kv.prepared.durable', victim: 'store', way: 'again' },
   { point: 'service.vote.durable', victim: 'service', way: 'takeover' },
-  { point: 'joining.vote.sent', victim: 'joinedService', way: 'restart' },
+  { point: 'joining.prepare.voted', victim: 'joinedService', way: 'restart' },
 ]
 
 test('real processes die at every point of every component, in every way but a loss of power', () => {

@@ -3,6 +3,7 @@ import { json } from 'node:stream/consumers'
 import { armFromEnvironment } from '../../src/operator/cli/serve/armed-failpoint.ts'
 import { joining } from '../../src/participant/joining/index.ts'
 import { type BankUrls, openBanks } from '../support/banks.support.ts'
+import { SECRET } from './messages.ts'
 
 /** What the stage tells a service that stands in front of the bank `south`. Calls to it join their callers' transactions. */
 export interface JoinedServiceOrders {
@@ -21,7 +22,7 @@ export interface Booking {
 armFromEnvironment(process.env, console.error)
 const { coordinators, clusterId, banks, port } = JSON.parse(process.argv[2] ?? '') as JoinedServiceOrders
 const south = openBanks(banks).find(({ name }) => name === 'south')!
-const joins = await joining({ coordinators, cluster: clusterId, resources: [south.resource] })
+const joins = await joining({ coordinators, cluster: clusterId, secret: SECRET, resources: [south.resource] })
 
 const server = createServer(
   joins.node(async (request, response) => {

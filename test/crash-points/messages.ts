@@ -52,3 +52,6 @@ export type News =
   | { readonly kind: 'told'; readonly txid: string; readonly told: Told; readonly why: string }
   /** Everything that it began has ended. */
   | { readonly kind: 'resting' }
+
+/** Signs the tickets of the application's calls to the service that joins. */
+export const SECRET = 'the secret of the crash points'

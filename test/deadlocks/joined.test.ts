@@ -2,6 +2,7 @@
 import { json } from 'node:stream/consumers'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
@@ -11,7 +12,7 @@ import { testPool } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 
-// Applications and the services that they call wait for each other; nothing but the coordinators ends a wait within a minute.
+// Applications and the services that they call wait for each other; nothing but a service's lock timeout ends a wait within a minute.
 
 const NAMES = ['north', 'south'] as const
 type Name = (typeof NAMES)[number]
@@ -41,6 +42,7 @@ class World {
   readonly #fleet: Fleet
   readonly #urls = new Map<Name, string>()
   #met = 0
+  #attempts = 0
 
   private constructor(fleet: Fleet) {
     this.#fleet = fleet
@@ -59,47 +61,32 @@ class World {
     return world
   }
 
-  /** Two applications, of which the first one begins first: it commits, and the other one dies and leaves nothing behind. */
-  async youngerDies(elder: readonly Step[], younger: readonly Step[]): Promise<void> {
-    const [first, begun] = this.#begin(elder)
-    // Of two txids of one millisecond either may be the greater one.
-    const atMs = await begun
-    await until('the next one is younger', () => Date.now() > atMs)
-    const [second] = this.#begin(younger)
-    expect(await second).toMatchObject({ code: 'TXN_ABORTED', reason: 'deadlock', retryable: true })
-    expect(await first).toBe('committed')
+  /** Two applications deadlock. An attempt fails and leaves nothing behind, and then both commit. */
+  async bothCommit(one: readonly Step[], other: readonly Step[]): Promise<void> {
+    await Promise.all([this.#run(one), this.#run(other)])
+    expect(this.#attempts).toBeGreaterThan(2)
     await until('every row is free', async () => {
       const waits = [...admins.values()].map((admin) => admin.query('SELECT n FROM t FOR UPDATE SKIP LOCKED'))
       return (await Promise.all(waits)).every(({ rows }) => rows.length === 2)
     })
     const sums = [...admins.values()].map((admin) => admin.query<{ n: string }>('SELECT sum(n) AS n FROM t'))
     const taken = (await Promise.all(sums)).reduce((sum, { rows }) => sum + Number(rows[0]?.n), 0)
-    expect(taken).toBe(2)
+    expect(taken).toBe(4)
   }
 
-  /** @returns what becomes of the transaction, and when it has begun */
-  #begin(steps: readonly Step[]): readonly [Promise<unknown>, Promise<number>] {
-    const concordat = new Concordat({ coordinators: this.#fleet.addresses, timeoutMs: 60_000 })
+  #run(steps: readonly Step[]): Promise<void> {
+    const concordat = new Concordat({ coordinators: this.#fleet.addresses, secret: SECRET, timeoutMs: 60_000 })
     onTestFinished(() => concordat.close())
     const databases = openDatabases()
-    let begin: (atMs: number) => void = () => {}
-    const begun = new Promise<number>((resolve) => {
-      begin = resolve
-    })
-    const work = (tx: Transaction): Promise<void> => {
-      begin(Date.now())
+    return concordat.transaction({ attempts: 20 }, (tx) => {
+      this.#attempts += 1
       return this.#carryOut(tx, databases, steps)
-    }
-    const outcome = concordat.transaction(work).then(
-      () => 'committed',
-      (error: unknown) => error,
-    )
-    return [outcome, begun]
+    })
   }
 
   async #serve(): Promise<string> {
     const databases = openDatabases()
-    const joins = await joiningOf(this.#fleet, { resources: [...databases.values()] })
+    const joins = await joiningOf(this.#fleet, { resources: [...databases.values()], lockTimeoutMs: 500 })
     return serve(
       joins.node(async (request, response) => {
         try {
@@ -116,12 +103,13 @@ class World {
     for (const step of steps) {
       if (step === 'meet') {
         this.#met += 1
-        await until('both hold what the other one wants', () => this.#met === 2)
+        await until('both hold what the other one wants', () => this.#met >= 2)
       } else if ('take' in step) {
         const session = await tx.enlist(databases.get(step.take)!)
         await session.query('UPDATE t SET n = n + 1 WHERE id = $1', [step.row])
       } else {
-        const answer = await tx.fetch(this.#urls.get(step.call)!, { method: 'POST', body: JSON.stringify(step.steps) })
+        const request = { method: 'POST', body: JSON.stringify(step.steps) }
+        const answer = await tx.fetch(this.#urls.get(step.call)!, request, { independent: true })
         if (!answer.ok) throw new Error(await answer.text())
       }
     }
@@ -148,40 +136,34 @@ function call(name: Name, ...steps: readonly Step[]): Step {
   return { call: name, steps }
 }
 
-describe('the younger of two callers dies', () => {
+describe('a lock timeout ends a deadlock of two callers, and both then commit', () => {
   const [near, far] = [take('north'), take('south')]
 
   test('when their services lock rows of two databases in opposite order', async () => {
     const world = await World.start()
     const [one, other] = [call('north', near), call('south', far)]
-    await world.youngerDies([one, 'meet', other], [other, 'meet', one])
+    await world.bothCommit([one, 'meet', other], [other, 'meet', one])
   })
 
-  test('when it waits in its own database, and the elder in a service', async () => {
+  test('when one waits in its own database, and the other in a service', async () => {
     const world = await World.start()
-    await world.youngerDies([near, 'meet', call('south', far)], [call('south', far), 'meet', near])
-  })
-
-  test('when it waits in a service, and the elder in its own database', async () => {
-    const world = await World.start()
-    await world.youngerDies([call('south', far), 'meet', near], [near, 'meet', call('south', far)])
+    await world.bothCommit([near, 'meet', call('south', far)], [call('south', far), 'meet', near])
   })
 
   test('when one service locks rows of one database for them in opposite order', async () => {
     const world = await World.start()
     const [one, other] = [call('north', take('north', 1)), call('north', take('north', 2))]
-    await world.youngerDies([one, 'meet', other], [other, 'meet', one])
+    await world.bothCommit([one, 'meet', other], [other, 'meet', one])
   })
 
-  // The statement must be ended, not only the transaction.
-  test('when the elder waits for the very session in which it waits itself', async () => {
+  test('when one waits for the very session in which the other waits', async () => {
     const world = await World.start()
     const [one, other] = [take('north', 1), take('north', 2)]
-    await world.youngerDies([call('north', one), 'meet', call('north', other)], [call('north', other, 'meet', one)])
+    await world.bothCommit([call('north', one), 'meet', call('north', other)], [call('north', other, 'meet', one)])
   })
 
-  test('when a service waits that its service has called', async () => {
+  test('when the service that waits was called by another service', async () => {
     const world = await World.start()
-    await world.youngerDies([far, 'meet', near], [call('north', near, 'meet', call('south', far))])
+    await world.bothCommit([far, 'meet', near], [call('north', near, 'meet', call('south', far))])
   })
 })

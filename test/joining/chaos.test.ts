@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import type pg from 'pg'
 import { expect, onTestFailed, test } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { Prng } from '../../src/base/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
@@ -56,9 +57,10 @@ test('P1, P7: callers and called services are killed at random, and no money is 
   const fleet = await Fleet.start({ config: { resources } })
   const [port = 0] = await freePorts(1)
   const { addresses: coordinators, cluster } = fleet
-  const service = new Program('./transfer-service.mjs', { coordinators, cluster, url: far.url(), port })
+  const service = new Program('./transfer-service.mjs', { coordinators, cluster, secret: SECRET, url: far.url(), port })
   const caller = new Program('./transfer-caller.mjs', {
     coordinators,
+    secret: SECRET,
     url: near.url(),
     service: `http://127.0.0.1:${port}/`,
     accounts: ACCOUNTS,

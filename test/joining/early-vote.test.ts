@@ -2,13 +2,12 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { silentLogger, systemClock } from '../../src/base/index.ts'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import { httpParticipant } from '../../src/participant/http/index.ts'
 import { until } from '../support/waiting.support.ts'
 import { joiningOf, LoneCoordinator, Places, serve } from './joining.support.ts'
-
-const SECRET = 'a secret of the payments service'
 
 let places: Places
 beforeAll(async () => {
@@ -46,7 +45,7 @@ test.for([
     })
     onTestFinished(() => fleet.stop())
     const joins = await joiningOf(fleet, { resources: [places.stock], logger: { ...silentLogger } })
-    const concordat = new Concordat({ coordinators: fleet.addresses })
+    const concordat = new Concordat({ coordinators: fleet.addresses, secret: SECRET })
     onTestFinished(() => concordat.close())
 
     const txid = await concordat.transaction(async (tx) => {
@@ -86,7 +85,7 @@ test('a joined handler warns of a service that votes in its response although th
   const fleet = await LoneCoordinator.start(places)
   onTestFinished(() => fleet.stop())
   const joins = await joiningOf(fleet, { resources: [places.stock] })
-  const concordat = new Concordat({ coordinators: fleet.addresses })
+  const concordat = new Concordat({ coordinators: fleet.addresses, secret: SECRET })
   onTestFinished(() => concordat.close())
   const enlistVoter = async (tx: Transaction, name: string) => {
     const branch = await tx.enlist(service(name))

@@ -11,9 +11,10 @@ import { SERIES } from '../../lab/programs/scenarios/streams/streams.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { needsOf } from '../../lab/support/base/tags.ts'
 import { PRODUCTS, type Product } from '../../lab/support/databases/products.ts'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { type Clock, silentLogger } from '../../src/base/index.ts'
 import { RemoteCoordinators } from '../../src/client/connection/remote-coordinators.ts'
-import { Concordat, currentTransaction, type Transaction } from '../../src/client/index.ts'
+import { type CallOptions, Concordat, currentTransaction, type Transaction } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import type { Joining, JoiningOptions } from '../../src/participant/joining/index.ts'
@@ -23,7 +24,7 @@ import { expiringClock, joiningOf, LoneCoordinator, Places, serve } from './join
 
 type Handler = () => Promise<unknown>
 /** Calls the service, whatever its response says. */
-type Call = (tx: Transaction, options?: { optional: boolean }) => Promise<unknown>
+type Call = (tx: Transaction, options?: CallOptions) => Promise<unknown>
 
 const overHttp =
   (url: string): Call =>
@@ -125,21 +126,21 @@ function suite(product: Product): void {
     })
   }
 
-  async function expireCall(): Promise<void> {
-    clock.expire()
-    await until('the call is rolled back', () => joins.openCount === 0)
+  async function ended(): Promise<void> {
+    await until('the call has ended', () => joins.openCount === 0)
+    await places.quiet()
   }
 
   async function expectEscape(work: Promise<unknown>, table = 'audit'): Promise<void> {
     expect(await failure(work)).toMatchObject({ code: 'BRANCH_ESCAPED', resources: ['mail'] })
     expect({ attempts, rows: await count(table) }).toEqual({ attempts: 1, rows: 1 })
-    await until('the call has ended', () => joins.openCount === 0)
+    await ended()
     expect(await count('audited')).toBe(0)
   }
 
   async function expectRetry(work: Promise<unknown>): Promise<void> {
     await work
-    await until('the call has ended', () => joins.openCount === 0)
+    await ended()
     expect(await places.entries()).toEqual(['attempt 2'])
   }
 
@@ -170,7 +171,12 @@ function suite(product: Product): void {
     await places.clear()
     for (const table of ['audit', 'audited']) await places.mailPool!.query(`delete from ${table}`)
     attempts = 0
-    concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS, closeTimeoutMs: 500 })
+    concordat = new Concordat({
+      coordinators: fleet.addresses,
+      secret: SECRET,
+      timeoutMs: NEVER_MS,
+      closeTimeoutMs: 500,
+    })
     onTestFinished(() => concordat.close())
     clock = expiringClock()
     joins = await service({}, clock)
@@ -192,7 +198,7 @@ function suite(product: Product): void {
 
     test('commits such a write if nothing fails', async () => {
       await transaction(await transport(joins, escaping))
-      await until('the call has ended', () => joins.openCount === 0)
+      await ended()
       expect([attempts, await count('audited'), await count('audit')]).toEqual([1, 1, 1])
     })
 
@@ -216,7 +222,7 @@ function suite(product: Product): void {
           streaming((rows) => rows.return!()),
         ),
       )
-      await until('the call has ended', () => joins.openCount === 0)
+      await ended()
       expect(await places.entries()).toEqual(['attempt 1'])
     })
 
@@ -229,7 +235,7 @@ function suite(product: Product): void {
           ),
         ),
       )
-      await until('the call has ended', () => joins.openCount === 0)
+      await ended()
       expect(await places.entries()).toEqual([])
     })
   })
@@ -269,7 +275,7 @@ function suite(product: Product): void {
     })
     await app.ready()
     await transaction(overHttp(await serve(app.server)))
-    await until('the call has ended', () => joins.openCount === 0)
+    await ended()
     expect([await places.entries(), sockets[0]!.destroy().destroyed]).toEqual([['attempt 1'], true])
   })
 
@@ -340,46 +346,31 @@ function suite(product: Product): void {
 
     test('if another service fails to prepare', async () => {
       const other = run(failingLate)
-      await expectEscape(transaction((tx) => run(escaping)(tx).then(() => other(tx))))
+      await expectEscape(transaction((tx) => run(escaping)(tx).then(() => other(tx, { independent: true }))))
     })
 
     test('if the service has rolled the call back at its own time limit', async () => {
-      await expectEscape(
-        transaction(async (tx) => {
-          await run(escaping)(tx)
-          await expireCall()
-        }),
-      )
+      await expectEscape(transaction(run(() => escaping().then(clock.expire))))
     })
 
-    test('in its vote, if the response has lost that part of the report', async () => {
-      await expectEscape(
-        transaction(async (tx) => {
-          await tx.call(async ({ ticket, report }) => report((await joins.run(ticket, escaping)).report?.split(' ')[0]))
-          await expireCall()
-        }),
-      )
-    })
-
-    test('in its vote, also if another service has reported an escape of its own', async () => {
+    test('also if another service has reported an escape of its own', async () => {
       const post = mysql(places.mailPool!, { name: 'post' })
       const other = await service({ resources: [post] })
       const work = transaction(async (tx) => {
-        await run(() => post.query("call audits('audit')"), other)(tx)
-        await tx.call(async ({ ticket, report }) => report((await joins.run(ticket, escaping)).report?.split(' ')[0]))
-        await expireCall()
+        await run(escaping)(tx)
+        await run(
+          failing(() => post.query("call audits('audit')")),
+          other,
+        )(tx)
       })
-      expect(await failure(work)).toMatchObject({ code: 'BRANCH_ESCAPED', resources: ['mail', 'post'] })
-      await until('the other call has ended', () => other.openCount === 0)
+      const { code, resources } = (await failure(work)) as { code: string; resources: string[] }
+      expect([code, resources.toSorted()]).toEqual(['BRANCH_ESCAPED', ['mail', 'post']])
+      await ended()
     })
 
-    test('and names no other database of the call, whichever votes first', async () => {
-      await expectEscape(
-        transaction(async (tx) => {
-          await run(() => places.stock.query("insert into entries values ('service')").then(escaping))(tx)
-          await expireCall()
-        }),
-      )
+    test('and names no other database of the call', async () => {
+      const handler = () => places.stock.query("insert into entries values ('service')").then(escaping)
+      await expectEscape(failingOnceAfter(run(handler)))
     })
 
     test('so outcome() does not answer aborted, also after a lost commit request', async () => {
@@ -388,7 +379,7 @@ function suite(product: Product): void {
       const { code, txid } = (await failure(transaction(run(escaping)))) as { code: string; txid: string }
       expect(code).toBe('TXN_OUTCOME_UNKNOWN')
       await concordat.outcome(txid)
-      await until('the call has ended', () => joins.openCount === 0)
+      await ended()
       expect([await count('audited'), await count('audit'), await concordat.outcome(txid)]).toEqual([0, 1, 'unknown'])
     })
 

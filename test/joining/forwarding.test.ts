@@ -10,10 +10,9 @@ import express from 'express'
 import fastify from 'fastify'
 import { Hono } from 'hono'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { currentTransaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
-import { expiringClock, joiningOf, serve } from './joining.support.ts'
+import { joiningOf, serve } from './joining.support.ts'
 import { Shop } from './shop.support.ts'
 
 const shop = new Shop()
@@ -221,7 +220,7 @@ test('P10: joins.run fails if its handler forwards the ticket over HTTP', async 
   await expectEntries()
 })
 
-test('P10: an earlier copy of the ticket that is sent after the response rolls the call back', async () => {
+test('an earlier copy of the ticket that is sent after the response adds nothing to the transaction', async () => {
   const last = await serve(await lastListener())
   const isAnswered = Promise.withResolvers<void>()
   let sent: Promise<unknown> | undefined
@@ -233,13 +232,12 @@ test('P10: an earlier copy of the ticket that is sent after the response rolls t
       response.end()
     })(request, response)
   })
-  const ended = shop.concordat.transaction(async (tx) => {
+  await shop.concordat.transaction(async (tx) => {
     await tx.fetch(url)
     isAnswered.resolve()
     await sent
   })
-  await expect(ended).rejects.toMatchObject({ code: 'TXN_ABORTED' })
-  await expectEntries()
+  await expectEntries('middle')
 })
 
 test('Hono also marks the request of Node.js', async () => {
@@ -270,47 +268,18 @@ test('P10: a ticket in the metadata of gRPC cannot be forwarded', async () => {
   expect(await ended).toMatchObject({ ok: false, error: { code: 'JOIN_BAD_HEADER' } })
 })
 
-test('a service warns if a transaction commits without its successful call', async () => {
-  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warning.mockRestore())
-  const last = await joiningOf(shop.fleet, { resources: [shop.stock] })
+test.for([[], ['middle']])('P7: the work of a call that no report names is rolled back: %j', async (entries) => {
+  const last = await service()
   await shop.concordat.transaction((tx) =>
     tx.call(async ({ ticket, report }) => {
-      const result = await shop.joins.run(ticket, () => note('middle').then(() => last.run(ticket, () => note('last'))))
+      const result = await shop.joins.run(ticket, async () => {
+        for (const what of entries) await note(what)
+        expect(await last.run(ticket, () => note('last'))).toMatchObject({ ok: true })
+      })
       report(result.report)
     }),
   )
-  await expectEntries('middle')
-  expect(warning).toHaveBeenCalledWith(expect.stringContaining('without a call that had succeeded'), expect.anything())
-})
-
-test('it also warns if the commit had one phase', async () => {
-  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warning.mockRestore())
-  const last = await joiningOf(shop.fleet, { resources: [shop.stock], timeoutMaxMs: NEVER_MS })
-  await shop.concordat.transaction(async (tx) => {
-    await note('caller')
-    await tx.call(async ({ ticket, report }) =>
-      report((await shop.joins.run(ticket, () => last.run(ticket, () => note('last')))).report),
-    )
-  })
-  await expectEntries('caller')
-  expect(warning).toHaveBeenCalledWith(expect.stringContaining('without a call that had succeeded'), expect.anything())
-})
-
-test('it warns at the deadline if nothing has decided the transaction', async () => {
-  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warning.mockRestore())
-  const clock = expiringClock()
-  const last = await joiningOf(shop.fleet, { resources: [shop.stock], timeoutMaxMs: NEVER_MS }, clock)
-  await shop.concordat.transaction(async (tx) => {
-    await tx.call(async ({ ticket, report }) =>
-      report((await shop.joins.run(ticket, () => last.run(ticket, () => note('last')))).report),
-    )
-    clock.expire()
-    await outside(expectEntries)
-  })
-  expect(warning).toHaveBeenCalledWith(expect.stringContaining('without a call that had succeeded'), expect.anything())
+  await expectEntries(...entries)
 })
 
 describe('tx.call() with one ticket for two services', () => {

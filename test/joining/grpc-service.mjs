@@ -4,9 +4,9 @@ import { joining } from 'concordat/joining'
 import { postgres } from 'concordat/postgres'
 import pg from 'pg'
 
-const { coordinators, cluster, url } = JSON.parse(process.argv[2])
+const { coordinators, cluster, secret, url } = JSON.parse(process.argv[2])
 const stock = postgres(new pg.Pool({ connectionString: url }), { name: 'stock' })
-const joins = await joining({ coordinators, cluster, resources: [stock] })
+const joins = await joining({ coordinators, cluster, secret, resources: [stock] })
 
 async function note(call, respond) {
   const { error, report } = await joins.run(call.metadata.get('concordat-tx'), async () => {

@@ -3,13 +3,12 @@ import * as fc from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { silentLogger } from '../../src/base/index.ts'
 import type { ActiveTransaction } from '../../src/client/active-transaction.ts'
 import { afterCommit, afterRollback, Concordat, type SendCall, service } from '../../src/client/index.ts'
 import { ambientTransaction, BranchEscapedError } from '../../src/databases/sql/index.ts'
 import type { JoinHandler, Joining } from '../../src/participant/joining/index.ts'
-import { participant } from '../../src/participant/service/index.ts'
-import { testFolder } from '../support/fixtures.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { joiningOf, LoneCoordinator, Places, withMariadb } from './joining.support.ts'
 
@@ -36,7 +35,7 @@ describe('hooks in a joined call', { tags: ['slow', 'mariadb'] }, () => {
     await places.clear()
     events = []
     logger.warn.mockClear()
-    concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS })
+    concordat = new Concordat({ coordinators: fleet.addresses, secret: SECRET, timeoutMs: NEVER_MS })
     onTestFinished(() => concordat.close())
     joins = await replica()
   })
@@ -86,12 +85,17 @@ describe('hooks in a joined call', { tags: ['slow', 'mariadb'] }, () => {
             await work(names[index]!)
             if (fails) throw new Error('sold out')
           }
-          await tx.call(calling(handler), { optional: true }).catch((error) => expect(error.message).toBe('sold out'))
+          await tx
+            .call(calling(handler), { optional: true, independent: true })
+            .catch((error) => expect(error.message).toBe('sold out'))
         }
         expect(events.filter((event) => event.endsWith('committed'))).toEqual([])
         if (end === 'throw') throw new Error('no money')
-        // Another service, so that the others receive PREPARE.
-        if (end !== 'commit') await tx.call(calling(() => stock.query('insert into unique_late values (1), (1)')))
+        if (end !== 'commit')
+          await tx.call(
+            calling(() => stock.query('insert into unique_late values (1), (1)')),
+            { independent: true },
+          )
       })
       const failure = await ended.then(
         () => 'commit',
@@ -110,7 +114,7 @@ describe('hooks in a joined call', { tags: ['slow', 'mariadb'] }, () => {
       (['commit', 'throw', 'vote to abort'] as const).map((end) => [[{ work, fails: false }], end]),
     )
     await fc.assert(property, { seed: SEED, numRuns: amount(30, 400), examples: examples as never, endOnFailure: true })
-    await until('no call is kept', () => joins.openCount === 0)
+    await places.quiet()
   })
 
   test('afterCommit finds the rows of its call, and runs outside the transaction', async () => {
@@ -178,32 +182,12 @@ describe('hooks in a joined call', { tags: ['slow', 'mariadb'] }, () => {
   })
 
   test('P8: a service that closes after its vote runs neither kind and logs that, and the resolver commits', async () => {
-    const vote = Promise.withResolvers<void>()
-    let votes = Promise.resolve()
-    const slow = await participant({
-      ...{ name: 'slow', coordinators: fleet.addresses, cluster: fleet.cluster, journal: testFolder() },
-      ...{ prepare: () => votes, commit() {}, abort() {} },
-    })
-    onTestFinished(() => slow.close())
-    const probe = () =>
-      concordat.transaction(async (tx) => slow.work((await tx.enlist(service('slow'))).ticket(), () => {}))
-    await until('the coordinator knows the slow service', () =>
-      probe().then(
-        () => true,
-        () => false,
-      ),
-    )
-    votes = vote.promise
-    const ended = concordat.transaction(async (tx) => {
-      await slow.work((await tx.enlist(service('slow'))).ticket(), () => {})
+    await concordat.transaction(async (tx) => {
       await tx.call(calling(() => note('voted').then(() => register('call'))))
+      await joins.close()
+      expect(events).toEqual(['call restored'])
+      expect(logger.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('did not run'))
     })
-    await until('the call has voted', async () => (await places.prepared()).length > 0)
-    await joins.close()
-    expect(events).toEqual(['call restored'])
-    expect(logger.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('did not run'))
-    vote.resolve()
-    await ended
     await places.quiet()
     expect([await places.entries(), events]).toEqual([['voted'], ['call restored']])
   })

@@ -8,6 +8,7 @@ import pg from 'pg'
 import { onTestFinished } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { has } from '../../lab/support/base/tags.ts'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { type Clock, silentLogger, systemClock } from '../../src/base/index.ts'
 import { configSchema } from '../../src/coordinator/config/config.ts'
 import { CoordinatorServer } from '../../src/coordinator/server/index.ts'
@@ -76,10 +77,11 @@ export class Places {
     return [...rows, ...(mails as { what: string }[])].map(({ what }) => what).sort()
   }
 
-  /** What PostgreSQL has prepared. */
+  /** What is prepared, in both. */
   async prepared(): Promise<readonly string[]> {
     const { rows } = await this.stockPool.query<{ gid: string }>('select gid from pg_prepared_xacts')
-    return rows.map(({ gid }) => gid)
+    const [xids] = (await this.mailPool?.query('xa recover')) ?? [[]]
+    return [...rows.map(({ gid }) => gid), ...(xids as { data: unknown }[]).map(({ data }) => String(data))]
   }
 
   /** Sessions of PostgreSQL that are inside a transaction. */
@@ -183,6 +185,7 @@ export async function joiningOf(
     {
       coordinators: fleet.addresses,
       cluster: fleet.cluster,
+      secret: SECRET,
       closeTimeoutMs: 300,
       ...options,
     },

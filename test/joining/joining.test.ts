@@ -6,12 +6,19 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { has } from '../../lab/support/base/tags.ts'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { type BranchId, makeTxid, parseClusterId } from '../../src/base/index.ts'
-import { Concordat, service, Tenants, type Transaction } from '../../src/client/index.ts'
+import { type CallOptions, Concordat, service, Tenants, type Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Joining, JoinResult } from '../../src/participant/joining/index.ts'
 import { participant } from '../../src/participant/service/index.ts'
-import { formatCallTicket, parseCallReport, REPORT_HEADER } from '../../src/protocol/index.ts'
+import {
+  type CallTicket,
+  formatCallTicket,
+  parseCallReport,
+  REPORT_HEADER,
+  readCallTicket,
+} from '../../src/protocol/index.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { type Deciding, fleetFor, joiningOf, LoneCoordinator, Places, serve, withMariadb } from './joining.support.ts'
 
@@ -30,7 +37,7 @@ afterAll(async () => {
 
 beforeEach(async () => {
   await places.clear()
-  concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: 20_000, closeTimeoutMs: 500 })
+  concordat = new Concordat({ coordinators: fleet.addresses, secret: SECRET, timeoutMs: 20_000, closeTimeoutMs: 500 })
   onTestFinished(() => concordat.close())
 })
 
@@ -63,8 +70,11 @@ async function noting(
   return { url, joins }
 }
 
-function post(tx: Transaction, url: string, body: string, init: RequestInit = {}): Promise<Response> {
-  return tx.fetch(url, { method: 'POST', body, ...init })
+/** For a call to a database in which an earlier one has written. */
+const INDEPENDENT = { independent: true }
+
+function post(tx: Transaction, url: string, body: string, options?: CallOptions): Promise<Response> {
+  return tx.fetch(url, { method: 'POST', body }, options)
 }
 
 async function failure(work: Promise<unknown>): Promise<Record<string, unknown>> {
@@ -78,10 +88,10 @@ async function failure(work: Promise<unknown>): Promise<Record<string, unknown>>
 test('P1: caller, called service and the service that this one calls commit together, promptly', {
   tags: ['mariadb'],
 }, async () => {
-  // Its resolver never acts, so the called services must carry out the decision themselves.
+  // Its resolver's grace period never ends, so only the decision can end the branches.
   const passive = await LoneCoordinator.start(places, { cluster: 'passive', graceMs: NEVER_MS })
   onTestFinished(() => passive.stop())
-  await using caller = new Concordat({ coordinators: passive.addresses })
+  await using caller = new Concordat({ coordinators: passive.addresses, secret: SECRET })
   const last = await noting(async (tx) => {
     const mail = await tx.enlist(places.mail)
     await mail.query('insert into entries values (?)', ['mailed'])
@@ -90,8 +100,8 @@ test('P1: caller, called service and the service that this one calls commit toge
   await caller.transaction(async (tx) => {
     await note(tx, 'caller')
     expect((await post(tx, middle.url, 'middle')).ok).toBe(true)
-    // Nothing is prepared before the commit request.
-    expect(await places.prepared()).toEqual([])
+    // The calls have prepared, and hold no session.
+    expect([(await places.prepared()).length, await places.inTransaction()]).toEqual([3, 1])
   })
   const all = ['caller', 'last', 'mailed', 'middle']
   await until('they have committed', async () => (await places.entries()).length === all.length)
@@ -227,21 +237,28 @@ describe('a called service that fails', () => {
     expect(error).toMatchObject({ reason: 'callFailed' })
     expect(await places.entries()).toEqual([])
   })
+})
 
-  test('P1: one that is gone when its vote is asked for aborts the transaction at once, not at its deadline', async () => {
-    const called = await noting()
-    const error = await failure(
-      concordat.transaction({ timeoutMs: NEVER_MS }, async (tx) => {
-        await note(tx, 'caller')
-        await post(tx, called.url, 'called')
-        await called.joins.close()
-      }),
-    )
-    expect(error).toMatchObject({ code: 'TXN_ABORTED', reason: 'unreachable', retryable: true })
-    await places.quiet()
-    expect(await places.entries()).toEqual([])
-    await until('its acknowledgement is not waited for', () => fleet.decided === 0)
+test('P1: a service that is gone after its response still commits', async () => {
+  const called = await noting()
+  await concordat.transaction(async (tx) => {
+    await note(tx, 'caller')
+    await post(tx, called.url, 'called')
+    await called.joins.close()
   })
+  await until('every branch has ended', () => fleet.decided === 0)
+  expect(await places.entries()).toEqual(['called', 'caller'])
+})
+
+test('a call to a database in which an earlier call has written is refused, and not retried', async () => {
+  const bodies: string[] = []
+  const { url } = await noting((_tx, what) => void bodies.push(what))
+  const work = concordat.transaction({ attempts: 2 }, async (tx) => {
+    for (const body of ['first', 'second']) await post(tx, url, body)
+  })
+  await expect(work).rejects.toMatchObject({ retryable: false, message: expect.stringContaining('JOIN_WRITTEN') })
+  await places.quiet()
+  expect([bodies, await places.entries()]).toEqual([['first'], []])
 })
 
 test('a call that waits for the locks of another call of its transaction fails at once, and says why', {
@@ -249,10 +266,7 @@ test('a call that waits for the locks of another call of its transaction fails a
 }, async () => {
   await places.stockPool.query('insert into entries values ($1)', ['wanted'])
   await places.mailPool!.query('insert into entries values (?)', ['wanted'])
-  const warnings: string[] = []
-  const warn = (details: { err?: Error }): void => void warnings.push(details.err?.message ?? '')
-  const logger = { debug() {}, info() {}, warn, error() {} }
-  const joins = await joiningOf(fleet, { resources: [places.stock, places.mail], logger })
+  const joins = await joiningOf(fleet, { resources: [places.stock, places.mail], lockTimeoutMs: NEVER_MS })
   const url = await serve(
     joins.node(async (request, response) => {
       const tx = joins.transaction(request)!
@@ -272,38 +286,36 @@ test('a call that waits for the locks of another call of its transaction fails a
     const error = await failure(
       concordat.transaction(async (tx) => {
         expect((await post(tx, url, where)).status).toBe(200)
-        expect((await post(tx, url, where)).status).toBe(500)
+        await post(tx, url, where, INDEPENDENT)
       }),
     )
-    expect(error).toMatchObject({ reason: 'callFailed' })
-    expect(warnings.at(-1)).toContain(`waited in "${where}" for a lock that another call of the same transaction holds`)
+    expect(error).toMatchObject({ reason: 'callFailed', retryable: false })
+    expect(error.message).toContain(`waited in "${where}" for a lock that another call of the same transaction holds`)
+    await places.quiet()
   }
 })
 
 describe('a call that was not reported', () => {
-  test('P1, P7: is rolled back when its transaction commits without it, and finds out by itself', async () => {
+  test('P1, P7: is rolled back when its transaction commits without it', async () => {
     const called = await noting()
     await concordat.transaction(async (tx) => {
       await note(tx, 'caller')
       await note(tx, 'caller again')
-      const { url, joins } = await noting()
-      await post(tx, url, 'reported')
+      await post(tx, (await noting()).url, 'reported')
       // The answer gets lost: a client that never hands it in.
       const lost = await fetch(called.url, {
         method: 'POST',
         body: 'lost',
-        headers: await tx.headers({ optional: true }),
+        headers: await tx.headers({ optional: true, ...INDEPENDENT }),
       })
       expect(lost.status).toBe(200)
-      expect([joins.openCount, called.joins.openCount]).toEqual([1, 1])
+      expect(await places.prepared()).toHaveLength(2)
     })
-    // Long before its transaction's 20 s are over.
-    await until('it has found out', () => called.joins.openCount === 0)
     await places.quiet()
     expect(await places.entries()).toEqual(['caller', 'caller again', 'reported'])
   })
 
-  test('P1, P7: is rolled back when its transaction aborted because of it, and finds out by itself', async () => {
+  test('P1, P7: is rolled back when its transaction aborted because of it', async () => {
     const called = await noting()
     const error = await failure(
       concordat.transaction(async (tx) => {
@@ -312,7 +324,6 @@ describe('a call that was not reported', () => {
       }),
     )
     expect(error).toMatchObject({ reason: 'callFailed' })
-    await until('it has found out', () => called.joins.openCount === 0)
     await places.quiet()
     expect(await places.entries()).toEqual([])
   })
@@ -329,24 +340,19 @@ describe('a call that was not reported', () => {
     await concordat.transaction(async (tx) => {
       await post(tx, called.url, 'called')
       expect(await failure(late())).toMatchObject({ code: 'TXN_ENDED' })
-      await post(tx, kept.url, 'kept')
+      await post(tx, kept.url, 'kept', INDEPENDENT)
       expect(await failure(late())).toMatchObject({ code: 'BRANCH_ENDED' })
     })
     await until('both calls have committed', async () => (await places.entries()).length === 2)
     expect(await places.entries()).toEqual(['called', 'kept'])
   })
 
-  test('P1: a call that a proxy made twice counts once', async () => {
-    let [isRunning, isRepeated] = [false, false]
-    const waitForRepeat = (): Promise<boolean> => {
-      isRunning = true
-      return until('the call is repeated', () => isRepeated)
-    }
-    const [one, other] = [await noting(), await noting((_tx, what) => what === 'slow' && waitForRepeat())]
+  test.for(['another', 'the same'])('P1: a call that a proxy made twice counts once, at %s instance', async (where) => {
+    const one = await noting()
+    const other = where === 'another' ? await noting() : one
     const proxy = await serve(async (request, response) => {
       const body = await text(request)
       const headers = { 'concordat-tx': String(request.headers['concordat-tx']) }
-      // To two instances, whose branches have the same numbers; the answer of one is lost.
       await fetch(one.url, { method: 'POST', body: `${body} lost`, headers })
       const answer = await fetch(other.url, { method: 'POST', body, headers })
       response.writeHead(answer.status, { [REPORT_HEADER]: answer.headers.get(REPORT_HEADER) ?? '' }).end()
@@ -354,27 +360,22 @@ describe('a call that was not reported', () => {
     await concordat.transaction(async (tx) => {
       await note(tx, 'caller')
       await post(tx, proxy, 'called')
+      expect(await places.prepared()).toHaveLength(2)
     })
-    await until('the first one has found out', () => one.joins.openCount === 0)
     await places.quiet()
     expect(await places.entries()).toEqual(['called', 'caller'])
-    // To the same instance: the second is refused, and the caller hears nothing that it could take for a report.
-    const twice = await serve(async (request, response) => {
-      const headers = { 'concordat-tx': String(request.headers['concordat-tx']) }
-      const first = fetch(other.url, { method: 'POST', body: 'slow', headers })
-      await until('the first call runs', () => isRunning)
-      const second = await fetch(other.url, { method: 'POST', body: 'again', headers })
-      isRepeated = true
-      await first
-      response.writeHead(second.status, Object.fromEntries(second.headers)).end(await second.text())
+  })
+
+  test('P1: a call that is repeated after the commit takes no effect', async () => {
+    const { url } = await noting()
+    const headers = await concordat.transaction(async (tx) => {
+      const headers = await tx.headers()
+      tx.joined((await fetch(url, { method: 'POST', body: 'called', headers })).headers)
+      return headers
     })
-    const error = await failure(
-      concordat.transaction(async (tx) => {
-        const answer = await post(tx, twice, '')
-        expect([answer.status, ((await answer.json()) as { code: string }).code]).toEqual([409, 'JOIN_REPEATED'])
-      }),
-    )
-    expect(error).toMatchObject({ reason: 'callFailed' })
+    await fetch(url, { method: 'POST', body: 'late', headers })
+    await places.quiet()
+    expect(await places.entries()).toEqual(['called'])
   })
 
   test('a caller that hangs up before the answer frees the called service at once', async () => {
@@ -383,7 +384,9 @@ describe('a call that was not reported', () => {
       caller.abort()
       return new Promise((resolve) => tx.signal.addEventListener('abort', resolve))
     })
-    const error = await failure(concordat.transaction((tx) => post(tx, called.url, 'slow', { signal: caller.signal })))
+    const error = await failure(
+      concordat.transaction((tx) => tx.fetch(called.url, { method: 'POST', body: 'slow', signal: caller.signal })),
+    )
     expect(error.name).toBe('AbortError')
     await places.quiet()
     expect(await places.entries()).toEqual([])
@@ -394,7 +397,8 @@ describe('deadlines', () => {
   test('the called service has what is left of the caller’s time, and no more', async () => {
     let leftMs = 0
     const called = await noting((_tx, _what, request) => {
-      leftMs = Number(String(request.headers['concordat-tx']).split(';').at(-1))
+      const header = String(request.headers['concordat-tx']).replace('spent;', '')
+      leftMs = (readCallTicket(header, [SECRET]) as CallTicket).timeoutMs
     })
     await concordat.transaction({ timeoutMs: NEVER_MS }, async (tx) => {
       await pause(100)
@@ -415,57 +419,58 @@ describe('deadlines', () => {
     expect(await places.entries()).toEqual([])
   })
 
-  test('P7: a caller that says nothing any more holds sessions for its time and a little more', async () => {
-    const joins = await joiningOf(fleet, { resources: [places.stock], timeoutMaxMs: 2_000 })
-    const url = await serve(
-      joins.node(async (request, response) => {
-        await note(joins.transaction(request), 'left')
-        response.end()
-      }),
-    )
+  test('P7: a caller that says nothing any more holds no session, and its locks only until the resolver acts', async () => {
+    const { url } = await noting()
     // No coordinator ever hears of this transaction.
-    const ticket = { cluster: parseClusterId(fleet.cluster), txid: newTxid(), call: 0, timeoutMs: 60_000 }
-    const header = formatCallTicket({ ...ticket, numbers: [0 as BranchId] })
-    const answer = await fetch(url, { method: 'POST', headers: { 'concordat-tx': header } })
+    const answer = await fetch(url, { method: 'POST', body: 'left', headers: { 'concordat-tx': newTicket() } })
     expect(parseCallReport(answer.headers.get(REPORT_HEADER) ?? '')).toMatchObject({ state: 'joined' })
-    await until('it was given up', () => joins.openCount === 0)
+    expect(await places.inTransaction()).toBe(0)
     await places.quiet()
-    expect(fleet.server.coordinator.knowledge(ticket.txid)).toMatchObject({ kind: 'unknown' })
+    expect(await places.entries()).toEqual([])
   })
 })
 
 test('a header that is wrong, foreign or late is refused with a code, and the handler does not run', async () => {
   let runs = 0
+  const mayRespond = Promise.withResolvers<void>()
   const joins = await joiningOf(fleet, { resources: [places.stock], openMax: 1 })
   const url = await serve(
     joins.node(async (request, response) => {
       runs += 1
       const tx = joins.transaction(request)
-      if (tx !== undefined) await tx.enlist(places.stock)
+      if (tx !== undefined) await mayRespond.promise
       response.end(tx === undefined ? 'plain' : 'joined')
     }),
   )
-  const ticket = { cluster: parseClusterId(fleet.cluster), call: 0, numbers: [0 as BranchId], timeoutMs: 60_000 }
   const told = async (header: string): Promise<string> => {
     const answer = await fetch(url, { headers: { 'concordat-tx': header } })
     const report = parseCallReport(answer.headers.get(REPORT_HEADER) ?? '')
     return `${answer.status} ${((await answer.json()) as { code: string }).code} ${report?.state ?? 'unreported'}`
   }
-  const good = (): string => formatCallTicket({ ...ticket, txid: newTxid() })
-  for (const header of ['', 'x', good().replace('j1', 'j2'), `${good()}, ${good()}`, 'x'.repeat(8_000)]) {
+  for (const header of [
+    '',
+    'x',
+    newTicket().replace('j2', 'j3'),
+    `${newTicket()}, ${newTicket()}`,
+    'x'.repeat(8_000),
+  ]) {
     expect(await told(header)).toBe('400 JOIN_BAD_HEADER unreported')
   }
-  const foreign = formatCallTicket({ ...ticket, txid: newTxid(), cluster: parseClusterId('other') })
-  expect(await told(foreign)).toBe('409 JOIN_WRONG_CLUSTER failed')
-  expect(await told(formatCallTicket({ ...ticket, txid: newTxid(), timeoutMs: 0 }))).toBe('409 JOIN_OVER failed')
+  expect(await told(newTicket({}, 'the secret of others'))).toBe('401 JOIN_UNAUTHORIZED permanent')
+  expect(await told(newTicket({ cluster: parseClusterId('other') }))).toBe('409 JOIN_WRONG_CLUSTER permanent')
+  for (const late of [{ timeoutMs: 0 }, { expiresMs: Date.now() - 1 }])
+    expect(await told(newTicket(late))).toBe('409 JOIN_OVER transient')
   expect(runs).toBe(0)
   expect(await (await fetch(url)).text()).toBe('plain')
-  expect(await (await fetch(url, { headers: { 'concordat-tx': good() } })).text()).toBe('joined')
-  expect(await told(good())).toBe('503 JOIN_BUSY failed')
-  expect(runs).toBe(2)
+  const open = fetch(url, { headers: { 'concordat-tx': newTicket() } })
+  await until('the call runs', () => runs === 2)
+  expect(await told(newTicket())).toBe('503 JOIN_BUSY transient')
+  mayRespond.resolve()
+  expect(await (await open).text()).toBe('joined')
   const closing = joins.close()
-  expect(await told(good())).toBe('503 JOIN_BUSY failed')
+  expect(await told(newTicket())).toBe('503 JOIN_BUSY transient')
   await closing
+  expect(runs).toBe(2)
 })
 
 test('more than a transaction’s 64 branches are refused where they are asked for', async () => {
@@ -488,7 +493,7 @@ test('more than a transaction’s 64 branches are refused where they are asked f
 test('P6: a coordinator’s crash between the calls and the commit changes nothing', async () => {
   const three = await fleetFor(places)
   const called = await noting(undefined, three)
-  await using own = new Concordat({ coordinators: three.addresses, timeoutMs: 20_000 })
+  await using own = new Concordat({ coordinators: three.addresses, secret: SECRET, timeoutMs: 20_000 })
   await own.transaction(async (tx) => {
     await note(tx, 'caller')
     await post(tx, called.url, 'called')
@@ -500,6 +505,12 @@ test('P6: a coordinator’s crash between the calls and the commit changes nothi
 
 function newTxid() {
   return makeTxid(Date.now(), crypto.getRandomValues(new Uint8Array(10)))
+}
+
+function newTicket(change: Partial<CallTicket> = {}, secret = SECRET): string {
+  const call = { cluster: parseClusterId(fleet.cluster), txid: newTxid(), call: 0, numbers: [0 as BranchId] }
+  const times = { timeoutMs: 60_000, expiresMs: Date.now() + 60_000 }
+  return formatCallTicket({ ...call, ...times, recovery: undefined, written: [], ...change }, secret)
 }
 
 test.each(['acme', 'stock'])(
@@ -530,7 +541,7 @@ test('successive calls to one process reuse the branch numbers that earlier call
   const { url } = await noting()
   const bodies = Array.from({ length: 9 }, (_, index) => `call ${index}`)
   await concordat.transaction(async (tx) => {
-    for (const body of bodies) expect(await (await post(tx, url, body)).text()).toBe(body)
+    for (const body of bodies) expect(await (await post(tx, url, body, INDEPENDENT)).text()).toBe(body)
   })
   await until('all calls have committed', async () => (await places.entries()).length === bodies.length)
 })
@@ -545,7 +556,7 @@ describe('successive calls to replicas behind one address', () => {
       const result = await send(ticket)
       report(result.report)
       if (!result.ok) throw result.error
-    })
+    }, INDEPENDENT)
   const expectCommitted = async (expected: readonly string[]): Promise<void> => {
     await places.quiet()
     expect(await places.entries()).toEqual(expected.toSorted())
@@ -574,13 +585,13 @@ describe('successive calls to replicas behind one address', () => {
     await expectCommitted(bodies)
   })
 
-  test('a replica refuses the repetition of a call that has opened a branch there', async () => {
+  test('of two executions in one replica, only the reported one commits', async () => {
     const [only] = await replicas(1)
     await concordat.transaction((tx) =>
       call(tx, async (ticket) => {
         const first = await only!.run(ticket, (joined) => note(joined, 'first'))
         const second = await only!.run(ticket, (joined) => note(joined, 'second'))
-        expect(second.error).toMatchObject({ code: 'JOIN_REPEATED' })
+        expect(second.ok).toBe(true)
         return first
       }),
     )

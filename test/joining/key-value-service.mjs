@@ -6,12 +6,12 @@ import { kv } from 'concordat/kv'
 import { postgres } from 'concordat/postgres'
 import pg from 'pg'
 
-const { coordinators, cluster, url, accounts: participant } = JSON.parse(process.argv[2])
+const { coordinators, cluster, secret, url, accounts: participant } = JSON.parse(process.argv[2])
 const pool = new pg.Pool({ connectionString: url, max: 12 })
 pool.on('error', () => {})
 const stock = postgres(pool, { name: 'stock' })
 const accounts = kv(participant)
-const joins = await joining({ coordinators, cluster, resources: [stock] })
+const joins = await joining({ coordinators, cluster, secret, resources: [stock] })
 
 // Knows nothing of transactions.
 async function pay(key, amount) {

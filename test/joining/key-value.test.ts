@@ -3,6 +3,7 @@
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import type { KeyValueStore } from '../../src/databases/kv/index.ts'
 import { REPORT_HEADER } from '../../src/protocol/index.ts'
@@ -34,13 +35,13 @@ beforeEach(async () => {
   accounts = participant.store()
   await accounts.put('account/ada', 10)
   service = await startService(fleet)
-  concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: 30_000, closeTimeoutMs: 500 })
+  concordat = new Concordat({ coordinators: fleet.addresses, secret: SECRET, timeoutMs: 30_000, closeTimeoutMs: 500 })
   onTestFinished(() => concordat.close())
 })
 
 async function startService({ addresses: coordinators, cluster }: Fleet): Promise<typeof service> {
   const { name, address } = participant
-  const orders = { coordinators, cluster, url: places.stockUrl, accounts: { name, address } }
+  const orders = { coordinators, cluster, secret: SECRET, url: places.stockUrl, accounts: { name, address } }
   const started = TestProcess.node([SERVICE, JSON.stringify(orders)])
   return { url: `http://127.0.0.1:${await started.firstLine()}/`, kill: () => started.kill() }
 }
@@ -128,11 +129,10 @@ test('an optional call whose answer is lost leaves nothing in the participant, a
     response.writeHead(504).end()
   })
   await concordat.transaction(async (tx) => {
-    // Two branches: of one the coordinators would not hear, and the service asks them.
-    for (const what of ['caller', 'caller again']) await places.stock.query('insert into entries values ($1)', [what])
+    await places.stock.query("insert into entries values ('caller')")
     const answer = await post(tx, gateway, { what: 'called', key: 'account/ada', amount: -4 }, true)
     expect(answer.status).toBe(504)
   })
   await nothingHeld()
-  expect([await accounts.get('account/ada'), await places.entries()]).toEqual([10, ['caller', 'caller again']])
+  expect([await accounts.get('account/ada'), await places.entries()]).toEqual([10, ['caller']])
 })

@@ -2,6 +2,7 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { silentLogger } from '../../src/base/index.ts'
 import { Concordat, Tenants, type Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
@@ -27,7 +28,7 @@ const LOST = expect.stringMatching(/"stock".*notification/)
 
 describe("a function's notification", { tags: ['slow'] }, () => {
   const logger = { ...silentLogger, warn: vi.fn() }
-  const options = { timeoutMs: NEVER_MS, logger }
+  const options = { timeoutMs: NEVER_MS, secret: SECRET, logger }
   /** For each notification, whether its order was visible when it arrived. */
   const received = new Map<string, Promise<boolean>>()
   let places: Places

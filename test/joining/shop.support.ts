@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { silentLogger } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import type { Joining } from '../../src/participant/joining/index.ts'
@@ -28,7 +29,7 @@ export class Shop {
     })
     beforeEach(async () => {
       await this.places.clear()
-      this.concordat = new Concordat({ coordinators: this.fleet.addresses, timeoutMs: NEVER_MS })
+      this.concordat = new Concordat({ coordinators: this.fleet.addresses, secret: SECRET, timeoutMs: NEVER_MS })
       onTestFinished(() => this.concordat.close())
       this.joins = await this.service()
     })

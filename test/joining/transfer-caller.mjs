@@ -4,11 +4,11 @@ import { Concordat } from 'concordat'
 import { postgres } from 'concordat/postgres'
 import pg from 'pg'
 
-const { coordinators, url, service, accounts } = JSON.parse(process.argv[2])
+const { coordinators, secret, url, service, accounts } = JSON.parse(process.argv[2])
 const pool = new pg.Pool({ connectionString: url, max: 12 })
 pool.on('error', () => {})
 const near = postgres(pool, { name: 'near' })
-const concordat = new Concordat({ coordinators, timeoutMs: 2_000 })
+const concordat = new Concordat({ coordinators, secret, timeoutMs: 2_000 })
 
 async function move(account) {
   await concordat.transaction(async (tx) => {

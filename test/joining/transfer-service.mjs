@@ -5,11 +5,11 @@ import { joining } from 'concordat/joining'
 import { postgres } from 'concordat/postgres'
 import pg from 'pg'
 
-const { coordinators, cluster, url, port } = JSON.parse(process.argv[2])
+const { coordinators, cluster, secret, url, port } = JSON.parse(process.argv[2])
 const pool = new pg.Pool({ connectionString: url, max: 12 })
 pool.on('error', () => {})
 const far = postgres(pool, { name: 'far' })
-const joins = await joining({ coordinators, cluster, resources: [far] })
+const joins = await joining({ coordinators, cluster, secret, resources: [far] })
 const server = createServer(
   joins.node(async (request, response) => {
     try {

@@ -6,6 +6,7 @@ import mysql2 from 'mysql2/promise'
 import { of } from 'rxjs'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
 import { httpParticipant } from '../../src/participant/http/index.ts'
@@ -48,7 +49,7 @@ afterAll(async () => {
 
 beforeEach(async () => {
   await places.clear()
-  concordat = new Concordat({ coordinators: fleet.addresses, closeTimeoutMs: 500 })
+  concordat = new Concordat({ coordinators: fleet.addresses, secret: SECRET, closeTimeoutMs: 500 })
   onTestFinished(() => concordat.close())
 })
 
@@ -65,9 +66,13 @@ function call<T>(tx: Transaction, joins: Joining, handler: () => Promise<T>): Pr
   })
 }
 
-async function expectAbort(work: Promise<unknown>, retryable: boolean): Promise<void> {
+async function expectAbort(
+  work: Promise<unknown>,
+  retryable: boolean,
+  reason = retryable ? 'unreachable' : 'votedAbort',
+): Promise<void> {
   const error = await failure(work)
-  expect(error).toMatchObject({ code: 'TXN_ABORTED', reason: retryable ? 'unreachable' : 'votedAbort', retryable })
+  expect(error).toMatchObject({ code: 'TXN_ABORTED', reason, retryable })
   // A saga compensates after a refusal, and otherwise repeats its step.
   expect(refusalMessageOf(error) === undefined).toBe(retryable)
   await places.quiet()
@@ -90,12 +95,12 @@ describe('a service that joins', () => {
     await concordat.transaction({ attempts: 2 }, async (tx) => {
       attempts += 1
       await note(`caller ${attempts}`)
-      const { rows } = await call(tx, joins, async () => {
+      await call(tx, joins, async () => {
         await note(`service ${attempts}`)
-        return places.stock.query('select pg_backend_pid() as pid')
+        const { rows } = await places.stock.query('select pg_backend_pid() as pid')
+        if (attempts === 1)
+          await outside(() => places.stock.query('select pg_terminate_backend($1, 10000)', [rows[0].pid]))
       })
-      if (attempts === 1)
-        await outside(() => places.stock.query('select pg_terminate_backend($1, 10000)', [rows[0].pid]))
     })
     await places.quiet()
     expect(await places.entries()).toEqual(['caller 2', 'service 2'])
@@ -106,11 +111,9 @@ describe('a service that joins', () => {
     const joins = await joiningOf(fleet, { resources: [places.stock], timeoutMaxMs: NEVER_MS }, clock)
     const work = concordat.transaction({ timeoutMs: NEVER_MS }, async (tx) => {
       await note('caller')
-      await call(tx, joins, () => note('service'))
-      clock.expire()
-      await until('the call is rolled back', () => joins.openCount === 0)
+      await call(tx, joins, () => note('service').then(clock.expire))
     })
-    await expectAbort(work, true)
+    await expectAbort(work, true, 'callFailed')
   })
 })
 

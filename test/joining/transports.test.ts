@@ -7,11 +7,12 @@ import { NestFactory } from '@nestjs/core'
 import { ClientProxyFactory, MessagePattern, Transport } from '@nestjs/microservices'
 import { firstValueFrom, of } from 'rxjs'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import type { ActiveTransaction } from '../../src/client/active-transaction.ts'
 import { currentTransaction, type SendCall } from '../../src/client/index.ts'
 import { BranchEscapedError, outside } from '../../src/databases/sql/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
-import type { Joining, JoinResult } from '../../src/participant/joining/index.ts'
+import type { JoinResult } from '../../src/participant/joining/index.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { grpcClient, refusingOnce, serveGrpc } from './grpc.support.ts'
@@ -58,7 +59,7 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
         }),
       )
       await expect(ordered).rejects.toMatchObject({ code: status.FAILED_PRECONDITION, details: 'sold out' })
-      expect(reports).toEqual([[expect.stringMatching(/;failed;\d+:s:/)]])
+      expect(reports).toEqual([[expect.stringMatching(/;failed;stock;\d+:rows:stock:/)]])
       await expectEntries()
     })
 
@@ -97,10 +98,7 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
       const backoff = { initialBackoff: '0.1s', maxBackoff: '0.1s', backoffMultiplier: 1 }
       const retryPolicy = { maxAttempts: 2, retryableStatusCodes: ['UNAVAILABLE'], ...backoff }
       let attempts = 0
-      // The repeat reaches another replica. The first one may still remember the ticket, and would refuse it.
-      const replicas = [shop.joins, await joiningOf(shop.fleet, { resources: [shop.stock] })]
-      const balanced: Pick<Joining, 'run'> = { run: (...call) => replicas[attempts]!.run(...call) }
-      const address = await serveGrpc(balanced, async () => {
+      const address = await serveGrpc(shop.joins, async () => {
         await note(`attempt ${++attempts}`)
         if (attempts === 1) throw Object.assign(new Error('restarting'), { code: status.UNAVAILABLE })
       })
@@ -108,23 +106,30 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
       await expectEntries('attempt 2', 'caller')
     })
 
-    test.for(['hang', 'answer'])('a server that is killed leaves nothing behind: %s', async (request) => {
-      program()
-      const orders = { coordinators: shop.fleet.addresses, cluster: shop.fleet.cluster, url: shop.places.stockUrl }
-      const server = TestProcess.node([join(root, 'test/joining/grpc-service.mjs'), JSON.stringify(orders)])
-      const send = grpcClient(`127.0.0.1:${await server.says(/listens on (\d+)/)}`)(request)
-      const ended = order(async (call) => {
-        const answer = send(call)
-        answer.catch(() => {})
-        await (request === 'hang' ? server.says(/(written)/) : answer)
-        await server.kill()
-        return answer
-      })
-      await expect(ended).rejects.toMatchObject(
-        request === 'hang' ? { code: status.UNAVAILABLE } : { reason: 'unreachable' },
-      )
-      await expectEntries()
-    })
+    test.for(['hang', 'answer'])(
+      'the work of a server that is killed commits only if it has responded: %s',
+      async (request) => {
+        program()
+        const orders = {
+          coordinators: shop.fleet.addresses,
+          cluster: shop.fleet.cluster,
+          secret: SECRET,
+          url: shop.places.stockUrl,
+        }
+        const server = TestProcess.node([join(root, 'test/joining/grpc-service.mjs'), JSON.stringify(orders)])
+        const send = grpcClient(`127.0.0.1:${await server.says(/listens on (\d+)/)}`)(request)
+        const ended = order(async (call) => {
+          const answer = send(call)
+          answer.catch(() => {})
+          await (request === 'hang' ? server.says(/(written)/) : answer)
+          await server.kill()
+          return answer
+        })
+        if (request === 'hang') await expect(ended).rejects.toMatchObject({ code: status.UNAVAILABLE })
+        else await ended
+        await expectEntries(...(request === 'hang' ? [] : ['answer', 'caller']))
+      },
+    )
   })
 
   test('a NestJS microservice over TCP commits and fails with each of its concurrent callers', async () => {
@@ -229,7 +234,7 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
       },
     )
 
-    test('so does a commit in one phase that the database refuses', async () => {
+    test('so does a commit that the caller’s database refuses', async () => {
       await shop.places.stockPool.query('create table if not exists once (id int unique deferrable initially deferred)')
       const work = shop.concordat.transaction(async (tx) => {
         await shop.stock.query('insert into once values (1), (1)')

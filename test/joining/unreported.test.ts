@@ -1,6 +1,7 @@
 // @module-tag slow
 // A service without the middleware commits by itself, so nothing may repeat a call that it has answered with success.
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { silentLogger } from '../../src/base/index.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { Refused, sagas } from '../../src/exports/saga.ts'
@@ -91,7 +92,7 @@ test('P10: a response during the pause prevents the retry', async () => {
 
 test.for(['step', 'compensation'] as const)('P10: a saga is stuck after such a call in a %s', async (place) => {
   const plain = await plainService()
-  const concordat = new Concordat({ coordinators: shop.fleet.addresses })
+  const concordat = new Concordat({ coordinators: shop.fleet.addresses, secret: SECRET })
   const runner = sagas(concordat, { name: 'test', database: shop.stock, create: true, logger: { ...silentLogger } })
   onTestFinished(() => runner.close().then(() => concordat.close()))
   const call = (tx: Transaction) => plain.call(tx).then(() => {})
@@ -107,7 +108,7 @@ test.for(['step', 'compensation'] as const)('P10: a saga is stuck after such a c
 })
 
 test('P10: a saga is stuck if the response arrives between two attempts', async () => {
-  const concordat = new Concordat({ coordinators: shop.fleet.addresses })
+  const concordat = new Concordat({ coordinators: shop.fleet.addresses, secret: SECRET })
   let respond = () => {}
   // The saga logs a failed attempt before its pause.
   const logger = { ...silentLogger, info: () => respond(), warn: () => respond() }

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
+import { SECRET } from '../../lab/support/joined-call.ts'
 import { previousReleaseFolder } from '../../scripts/lib/releases.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { Concordat, outside, type Transaction } from '../../src/exports/concordat.ts'
@@ -78,10 +79,10 @@ export function testHomes(servers: Servers): void {
     const member = { coordinators: [...fleet.addresses], cluster: fleet.cluster }
     const listen = `127.0.0.1:${(await freePorts(1))[0]}`
     const accounts = await keyValueParticipant({ ...member, name: 'accounts', data: testFolder(), listen })
-    const joins = await joining({ ...member, resources: [hotels.resource] })
+    const joins = await joining({ ...member, secret: SECRET, resources: [hotels.resource] })
     const service = createServer(joins.node((_request, response) => hotels.book(1).then(() => void response.end())))
     await new Promise<void>((resolve) => service.listen(0, '127.0.0.1', resolve))
-    const concordat = new Concordat({ ...member, keys: { home: flights.resource } })
+    const concordat = new Concordat({ ...member, secret: SECRET, keys: { home: flights.resource } })
     onTestFinished(async () => {
       service.close().closeAllConnections()
       await Promise.all([concordat, joins, accounts].map((each) => each.close()))

@@ -1,8 +1,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { TXIDS } from '../../lab/support/base/txids.ts'
-import { VirtualClock } from '../../lab/support/base/virtual-clock.ts'
-import { parseBranchId, parseClusterId, silentLogger } from '../../src/base/index.ts'
-import { Concordat, JoinedTransaction, JoinedWork } from '../../src/client/index.ts'
+import { joinedCall } from '../../lab/support/joined-call.ts'
+import { Concordat } from '../../src/client/index.ts'
 import { inbox, outbox } from '../../src/workflows/messages/index.ts'
 import { sagas } from '../../src/workflows/saga/index.ts'
 import type { Driver, TableServers } from './servers.support.ts'
@@ -112,21 +111,7 @@ export function testNested(servers: TableServers, driver: Driver): void {
         'trip',
         ignore,
       )
-      const work = new JoinedWork(new VirtualClock(), () => 0, silentLogger)
-      const finisher = work.finisher({ ack: ignore, abort: async () => {} } as never)
-      const joined = new JoinedTransaction({
-        ticket: {
-          cluster: parseClusterId('shop'),
-          txid: TXIDS[1]!,
-          call: 1,
-          numbers: [parseBranchId(63)],
-          timeoutMs: 30_000,
-        },
-        work,
-        slackMs: 0,
-        resource: () => ({ participant: 'shop', finisher, ack: ignore }) as never,
-      })
-      onTestFinished(() => joined.expire())
+      const joined = joinedCall(TXIDS[1]!, [pool.database])
       const marks = await joined.call(async () => {
         await pool.transaction(async (transaction) => {
           await events.send({ topic: 'orders', value: 1 }, { transaction })

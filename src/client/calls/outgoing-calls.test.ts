@@ -7,18 +7,27 @@ import { runInNewContext } from 'node:vm'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { MemoryResource } from '../../../lab/support/client/memory-resource.ts'
 import { ScriptedCoordinators } from '../../../lab/support/client/scripted-coordinators.ts'
-import { systemClock } from '../../base/index.ts'
+import { SECRET } from '../../../lab/support/joined-call.ts'
+import { type BranchId, executionIn, systemClock } from '../../base/index.ts'
 import { REPORT_HEADER } from '../../protocol/call-report.ts'
-import { parseCallTicket } from '../../protocol/call-ticket.ts'
-import { formatCallReport, type ReportedBranch } from '../../protocol/index.ts'
-import { joinedName } from '../../protocol/joined-name.ts'
+import {
+  type CallState,
+  executionName,
+  formatCallReport,
+  type ReadTicket,
+  type ReportedBranch,
+  readCallTicket,
+} from '../../protocol/index.ts'
 import { Concordat } from '../concordat.ts'
 import { InvalidOptionsError, TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from '../errors.ts'
 import type { Transaction } from '../transaction.ts'
 
 // What a caller does with answers, told by a server that says exactly what the test wants. The whole is in test/joining.
 
-const STOCK = joinedName('0123456789ab', 'stock')
+const execution = (slot: number): BranchId => executionIn(slot as BranchId, 0.5)
+const preparedIn = (slot: number): ReportedBranch => ({ branch: execution(slot), kind: 'rows', participant: 'stock' })
+const parseCallTicket = (header: string) => readCallTicket(header, [SECRET]) as ReadTicket
+const STOCK = expect.stringMatching(/^joined\.x\d+\.stock$/)
 
 let coordinators: ScriptedCoordinators
 let concordat: Concordat
@@ -29,7 +38,7 @@ let answer: (request: IncomingMessage, response: ServerResponse) => void
 
 beforeEach(async () => {
   coordinators = new ScriptedCoordinators()
-  concordat = Concordat.over(coordinators, { closeTimeoutMs: 500 })
+  concordat = Concordat.over(coordinators, { secret: SECRET, closeTimeoutMs: 500 })
   tickets = []
   answer = (request, response) => report(request, response)
   const server = createServer((request, response) => {
@@ -47,7 +56,7 @@ beforeEach(async () => {
 
 interface Said {
   readonly status?: number
-  readonly state?: 'joined' | 'failed'
+  readonly state?: CallState
   readonly call?: number
   /** How many of its numbers the service used. */
   readonly used?: number
@@ -58,9 +67,9 @@ interface Said {
 function report(request: IncomingMessage, response: ServerResponse, said: Said = {}): void {
   const ticket = parseCallTicket(String(request.headers['concordat-tx']))
   const { status = 200, state = 'joined', call = ticket.call, used = 1, txid = ticket.txid } = said
-  const own = ticket.numbers.slice(0, used).map((branch) => ({ branch, kind: 'service' as const, participant: STOCK }))
+  const own = ticket.numbers.slice(0, used).map(preparedIn)
   const { branches = own } = said
-  const value = formatCallReport({ txid: txid as typeof ticket.txid, call, state, branches })
+  const value = formatCallReport({ txid: txid as typeof ticket.txid, call, state, service: 'stock', branches })
   response.writeHead(status, { [REPORT_HEADER]: value }).end('{}')
 }
 
@@ -151,7 +160,7 @@ describe('tx.fetch', () => {
     expect(coordinators.commits).toMatchObject([{ txid }])
     expect(coordinators.commits[0]?.branches).toMatchObject([
       { branch: 0, kind: 'local', participant: 'flights', vote: 'commit' },
-      { branch: 56, kind: 'service', participant: STOCK, vote: undefined },
+      { branch: 56, kind: 'service', participant: executionName(execution(56), 'stock'), vote: undefined },
     ])
   })
 
@@ -177,9 +186,9 @@ describe('tx.fetch', () => {
     expect(coordinators.commits).toEqual([])
   })
 
-  test('P7: an abort is reported even if no call named a branch, because a service behind a failed optional call may wait for it', async () => {
-    answer = (request, response) => report(request, response, { used: 0 })
-    await failure(concordat.transaction((tx) => tx.fetch(url).then(() => tx.abort())))
+  test('P7: an abort is reported even if no call named a branch, because a lost response may have left one prepared', async () => {
+    answer = (_request, response) => response.writeHead(504).end()
+    await failure(concordat.transaction((tx) => tx.fetch(url, {}, { optional: true }).then(() => tx.abort())))
     await concordat.close()
     expect(coordinators.aborts).toHaveLength(1)
   })
@@ -222,15 +231,15 @@ describe('tx.fetch', () => {
     [
       'numbers that the call was not given',
       () => {
-        const branches = [{ branch: 0, kind: 'service', participant: STOCK }] as unknown as ReportedBranch[]
+        const branches = [preparedIn(0)]
         answer = (request, response) => report(request, response, { branches })
       },
     ],
     [
       'one number twice',
       () => {
-        const branches = [63, 63].map((branch) => ({ branch, kind: 'service', participant: STOCK }))
-        answer = (request, response) => report(request, response, { branches: branches as unknown as ReportedBranch[] })
+        const branches = [63, 63].map(preparedIn)
+        answer = (request, response) => report(request, response, { branches })
       },
     ],
     [
@@ -256,7 +265,7 @@ describe('tx.fetch', () => {
       expect(error).toMatchObject({ reason: 'callFailed', retryable: isRetryable ?? true })
       expect(coordinators.commits).toEqual([])
       expect(flights.branches[0]?.log).toEqual(['abort'])
-      // A service that joined without being reported hears of the abort when it asks.
+      // The coordinators then roll back what a service has prepared without a report.
       await concordat.close()
       expect(coordinators.aborts).toMatchObject([{ txid: error.txid }])
     },
@@ -275,7 +284,7 @@ describe('tx.fetch', () => {
 
   test('a call that fails when the time is over is reported as the deadline, whichever side noticed it first', async () => {
     const lazy = { ...systemClock, every: () => systemClock.after(60_000, () => {}) }
-    const sleepy = Concordat.over(coordinators, { closeTimeoutMs: 10 }, { clock: lazy })
+    const sleepy = Concordat.over(coordinators, { secret: SECRET, closeTimeoutMs: 10 }, { clock: lazy })
     answer = (request, response) => void setTimeout(() => report(request, response, { state: 'failed' }), 100)
     const error = await failure(sleepy.transaction({ timeoutMs: 50 }, (tx) => tx.fetch(url)))
     expect(error).toMatchObject({ code: 'TXN_ABORTED', reason: 'deadline' })
@@ -288,6 +297,20 @@ describe('tx.fetch', () => {
     await concordat.close()
     expect(coordinators.aborts[0]?.branches).toMatchObject([{ participant: STOCK }, { participant: STOCK }])
   })
+
+  test.for([
+    ['transient', 'callFailed', true],
+    ['permanent', 'callFailed', false],
+    ['transientVote', 'unreachable', true],
+    ['permanentVote', 'votedAbort', false],
+  ] as const)(
+    'a call that its service has stopped throws, whatever its status: %s',
+    async ([state, reason, retryable]) => {
+      answer = (request, response) => report(request, response, { state, used: 0 })
+      const work = concordat.transaction((tx) => tx.fetch(url).then(() => expect.unreachable()))
+      expect(await failure(work)).toMatchObject({ reason, retryable, participant: 'stock' })
+    },
+  )
 
   test('a call that is not awaited aborts', async () => {
     answer = () => {}

@@ -6,7 +6,8 @@ import { Hono } from 'hono'
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { FakeFleet } from '../../../lab/support/client/fake-coordinators.ts'
 import { MemoryResource } from '../../../lab/support/client/memory-resource.ts'
-import { type BranchId, InvalidOptionsError, makeTxid } from '../../base/index.ts'
+import { SECRET } from '../../../lab/support/joined-call.ts'
+import { type BranchId, InvalidOptionsError, isExecution, makeTxid, parseGid, slotOf } from '../../base/index.ts'
 import { currentTransaction, type Transaction } from '../../client/index.ts'
 import { formatCallTicket, parseCallReport, REPORT_HEADER } from '../../protocol/index.ts'
 import { type Joining, joining } from './joining.ts'
@@ -35,7 +36,7 @@ beforeEach(async () => {
 
 function options(): JoiningOptions {
   const coordinators = fleet.addresses.map(({ host, port }) => `${host}:${port}`)
-  return { coordinators, cluster: fleet.clusterId, resources: [stock], closeTimeoutMs: 50 }
+  return { coordinators, cluster: fleet.clusterId, secret: SECRET, resources: [stock], closeTimeoutMs: 50 }
 }
 
 /** The work of every handler. */
@@ -140,7 +141,11 @@ function ticket(): string {
   number += 1
   const txid = makeTxid(Date.now(), new Uint8Array(10).fill(number))
   const numbers = [5, 6] as BranchId[]
-  return formatCallTicket({ cluster: fleet.clusterId, txid, call: 3, numbers, timeoutMs: 10_000 })
+  const times = { timeoutMs: 10_000, expiresMs: Date.now() + 10_000 }
+  return formatCallTicket(
+    { cluster: fleet.clusterId, recovery: undefined, txid, call: 3, numbers, written: [], ...times },
+    SECRET,
+  )
 }
 
 function reportOf(response: Response) {
@@ -158,10 +163,11 @@ describe.each(Object.keys(FRAMEWORKS))('behind %s', (name) => {
     expect([response.status, response.headers.get('x-own')]).toEqual([200, '1'])
     expect(await response.text()).toContain('joined')
     const [tx] = transactions
-    const participant = expect.stringMatching(/^joined\.[0-9a-f]{12}\.stock$/) as string
-    const branches = [{ branch: 5, kind: 'service', participant }]
-    expect(reportOf(response)).toEqual({ txid: tx?.txid, call: 3, state: 'joined', branches })
-    expect(stock.branches[0]?.log).toEqual([])
+    const { branch } = parseGid(stock.branches[0]!.gid)!
+    const branches = [{ branch, kind: 'rows', participant: 'stock', evidence: 'e' }]
+    expect(reportOf(response)).toMatchObject({ txid: tx?.txid, call: 3, state: 'joined', branches })
+    expect([isExecution(branch), slotOf(branch)]).toEqual([true, 5])
+    expect(stock.branches[0]?.log).toEqual(['prepare', 'handOver'])
     // The report is sent, so no branch can be added.
     await expect(tx?.enlist(new MemoryResource('late'))).rejects.toMatchObject({ code: 'TXN_ENDED' })
   })
@@ -209,6 +215,10 @@ test('options are checked', async () => {
     ['resources', { resources: [] }],
     ['resources[0]', { resources: [new MemoryResource('x'.repeat(45))] }],
     ['resources[1]', { resources: [stock, new MemoryResource('stock')] }],
+    ['secret', { secret: undefined }],
+    ['name', { coordinators: undefined, cluster: undefined }],
+    ['path', { path: 'concordat' }],
+    ['lockTimeoutMs', { lockTimeoutMs: 0 }],
     ['openMax', { openMax: 0 }],
     ['timeoutMaxMs', { timeoutMaxMs: 1.5 }],
     ['cluster', { cluster: 7 }],

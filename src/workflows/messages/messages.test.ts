@@ -12,10 +12,10 @@ import { otherBranchesContract } from '../../../lab/contracts/outbox-commit-gate
 import { storageContract } from '../../../lab/contracts/outbox-storage.contract.ts'
 import { describeEach, tagsOf } from '../../../lab/support/base/tags.ts'
 import { TXIDS } from '../../../lab/support/base/txids.ts'
-import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
+import { joinedCall } from '../../../lab/support/joined-call.ts'
 import { Broker, type MessagesWorld, type Words } from '../../../lab/support/messages/messages.ts'
-import { parseBranchId, parseClusterId } from '../../base/index.ts'
-import { Concordat, JoinedTransaction, JoinedWork } from '../../client/index.ts'
+import { parseGid } from '../../base/index.ts'
+import { Concordat } from '../../client/index.ts'
 import { mysql } from '../../databases/mysql/index.ts'
 import { postgres } from '../../databases/postgres/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
@@ -417,24 +417,11 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
 
     test('a service that joined a transaction may answer within the work of a message', async () => {
       const served = inbox(concordat, { database: words.resource, name: 'served', create: true })
-      const clock = new VirtualClock()
-      const work = new JoinedWork(clock, () => 0, silent)
-      const finisher = work.finisher({ ack: () => {}, abort: async () => {} } as never)
-      const joined = new JoinedTransaction({
-        ticket: {
-          cluster: parseClusterId('shop'),
-          txid: TXIDS[0]!,
-          call: 1,
-          numbers: [parseBranchId(63)],
-          timeoutMs: 30_000,
-        },
-        work,
-        slackMs: 0,
-        resource: () => ({ participant: 'shop', finisher, ack: () => {} }) as never,
-      })
-      onTestFinished(() => joined.giveUp('the test is over'))
+      const joined = joinedCall(TXIDS[0]!, [words.resource])
       await joined.call(() => served.once('1', () => joined.seal(true)))
+      await joined.answer(true)
       expect(joined.phase).toBe('joined')
+      for (const branch of joined.branches) await words.resource.inDoubt.abort(parseGid(branch.session!.gid)!)
     })
 
     if (driver === 'MariaDB' || driver === 'MySQL')
