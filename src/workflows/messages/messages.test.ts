@@ -476,7 +476,7 @@ test('bad input is refused before anything is stored, with what to do', async ()
     'the topic of a message is a string of 1 to 100 characters, but it is undefined',
   )
   expect(await refused({ topic: 'a', value: undefined })).toBe('a message needs a value that JSON can store')
-  expect(await refused({ topic: 'a', value: 1n })).toMatch(/can't be stored as JSON: .*BigInt/)
+  expect(await refused({ topic: 'a', value: 1n })).toMatch(/can't be stored as JSON: value is a bigint/)
   expect(await refused({ topic: 'a', value: 'x'.repeat(300_000) })).toMatch(/at most 262144 are stored; send a key/)
   expect(await refused({ topic: 'a', payload: 1 })).toMatch(/no field payload/)
   expect(await refused('hello')).toMatch(/a message is an object with topic and value/)

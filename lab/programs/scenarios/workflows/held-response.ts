@@ -4,19 +4,25 @@ import type { Untyped } from '../../stacks/client.ts'
 
 /** A slow network: it holds back the response to the first request that `matches`, on any connection of a pool of `pg`. */
 export class HeldResponse {
-  readonly #matches: (request: string) => boolean
+  readonly #matches: (request: string, previous: string) => boolean
   #pool: Untyped
   #socket: Socket | undefined
 
-  constructor(matches: (request: string) => boolean) {
+  constructor(matches: (request: string, previous: string) => boolean) {
     this.#matches = matches
   }
 
   readonly watch = (pool: Untyped): void => {
     this.#pool = pool.on('connect', ({ connection }: Untyped) => {
       const socket: Socket = connection.stream
+      // A request may take several writes, and ends with its response.
+      let [previous, current] = ['', '']
+      socket.prependListener('data', () => {
+        if (current !== '') [previous, current] = [current, '']
+      })
       socket.write = (...written: unknown[]) => {
-        if (this.#socket === undefined && this.#matches(String(written[0]))) this.#socket = socket.pause()
+        current += String(written[0])
+        if (this.#socket === undefined && this.#matches(current, previous)) this.#socket = socket.pause()
         return Reflect.apply(Socket.prototype.write, socket, written)
       }
     })

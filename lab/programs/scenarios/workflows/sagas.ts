@@ -96,7 +96,8 @@ function exhaustAttempts(interpreter: Interpreter): Promise<void> {
 function slowInsert(interpreter: Interpreter, isBegunTwice: boolean): Promise<void> {
   const { app } = interpreter
   const id = newName()
-  const response = new HeldResponse((request) => request.includes(id))
+  // The commit follows the saga's last note.
+  const response = new HeldResponse((_, previous) => previous.includes(id) && previous.includes('##keys'))
   const run = async (sagas: Sagas): Promise<void> => {
     const steps: string[] = []
     const limits = { timeoutMs: app.environment.patienceMs }
