@@ -92,8 +92,16 @@ const PARTICIPANT_MARKS: readonly string[] = [
 
 /** The marks of runs with joined calls. */
 const JOINING_MARKS: readonly string[] = [
+  'joining: a call is doubled',
+  'joining: a call is lost',
+  'joining: a call is optional',
+  'joining: a call is replayed',
+  'joining: a call is retried',
+  'joining: a stray is rolled back beside a commit',
   'joining: answers 200',
   'joining: answers 409',
+  'joining: refuses, JOIN_OVER',
+  'joining: refuses, JOIN_WRITTEN',
   'joining: votes abort',
   'joining: votes commit',
   'joining: votes readOnly',

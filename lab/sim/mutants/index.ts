@@ -2,6 +2,7 @@ import { CLAIM_MUTANTS } from './claims.ts'
 import { CONSENSUS_MUTANTS } from './consensus.ts'
 import { DECIDING_MUTANTS } from './deciding-database.ts'
 import { FINALITY_MUTANTS } from './finality.ts'
+import { JOINING_MUTANTS } from './joining.ts'
 import { JUDGEMENT_MUTANTS } from './judgements.ts'
 import type { Mutant } from './mutant.ts'
 import { PARTICIPANT_MUTANTS } from './participants.ts'
@@ -19,5 +20,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLAIM_MUTANTS,
   ...JUDGEMENT_MUTANTS,
   ...PARTICIPANT_MUTANTS,
+  ...JOINING_MUTANTS,
   ...DECIDING_MUTANTS,
 ]

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { BranchChecks } from './branches.ts'
+import type { BranchChecks, Ended } from './branches.ts'
 import { checksFailedBy } from './planted.ts'
 
 /** An application asks to commit a transaction with two prepared branches. Then `rest` happens. */
@@ -32,6 +32,20 @@ test('P1: one branch committed and the other rolled back is found, in either ord
     })
     expect(failed).toEqual(['P1'])
   }
+})
+
+test('P1: an execution must end as its transaction does if the commit request lists it, and be rolled back otherwise', () => {
+  const failedBy = (listed: readonly string[], how: Ended): readonly string[] =>
+    afterPrepare((branches) => {
+      branches.prepared('t', 'flights#127', true)
+      branches.askedToCommit('t', listed)
+      branches.ended('t', 'flights#127', how)
+      branches.ended('t', 'flights#0', 'committed')
+    })
+  expect(failedBy(['flights#127'], 'committed')).toEqual([])
+  expect(failedBy(['flights#127'], 'aborted')).toEqual(['P1'])
+  expect(failedBy(['flights#191'], 'aborted')).toEqual([])
+  expect(failedBy(['flights#191'], 'committed')).toEqual(['P1'])
 })
 
 test('P3: a branch committed although no application had asked for it is found', () => {

@@ -10,6 +10,8 @@ type Phase = 'prepared' | 'empty' | Ended
  * Checks every branch that was ever prepared in a database, from the database's own reports:
  *
  * - P1: no transaction has one branch committed and another rolled back.
+ * - P1: a branch of a joined call (an execution) is committed only if the commit request lists it. Any other is a stray,
+ *   which must be rolled back whatever the outcome of its transaction.
  * - P3: a prepared branch is committed only if an application asked to commit its transaction.
  * - P4: a branch votes "commit" only when it is prepared.
  *
@@ -26,15 +28,30 @@ export class BranchChecks {
   readonly #open = new Map<string, { readonly txid: string; readonly where: string }>()
   readonly #forced = new Map<string, { readonly where: string; readonly how: Ended }>()
   readonly #contradicted = new Set<string>()
+  /** The executions that no commit request has listed so far. */
+  readonly #strays = new Set<string>()
   readonly #byTxid = new Map<string, Map<string, Phase>>()
 
   constructor(checker: Checker) {
     this.#checker = checker
   }
 
-  /** An application asks the coordinators to commit the transaction. */
-  askedToCommit(txid: string): void {
+  /** An application asks the coordinators to commit the transaction. @param executions those that its request lists */
+  askedToCommit(txid: string, executions: readonly string[] = []): void {
     this.#asked.add(txid)
+    for (const where of executions) this.#strays.delete(`${where} of ${txid}`)
+  }
+
+  isStray(txid: string, where: string): boolean {
+    return this.#strays.has(`${where} of ${txid}`)
+  }
+
+  /** How many strays were rolled back although another branch of their transaction has committed. */
+  straysBesideCommits(): number {
+    const committed = this.#byTxid.entries().filter(([txid]) => this.endOf(txid) === 'committed')
+    return committed
+      .flatMap(([txid, branches]) => branches.keys().filter((where) => this.isStray(txid, where)))
+      .toArray().length
   }
 
   /**
@@ -57,12 +74,13 @@ export class BranchChecks {
   }
 
   /** The database has prepared the branch. @param where database and branch */
-  prepared(txid: string, where: string): void {
+  prepared(txid: string, where: string, isExecution = false): void {
     const branches = this.#of(txid)
     const before = branches.get(where)
     if (before !== undefined) this.#checker.fail('P4', `${where} of ${txid} is prepared again; it was ${before}`)
     branches.set(where, 'prepared')
     this.#open.set(`${where} of ${txid}`, { txid, where })
+    if (isExecution) this.#strays.add(`${where} of ${txid}`)
   }
 
   /** A prepared branch without writes has disappeared. */
@@ -81,12 +99,17 @@ export class BranchChecks {
     branches.set(where, how)
     this.#open.delete(`${where} of ${txid}`)
     if (this.#forced.has(txid)) return
+    if (this.isStray(txid, where)) {
+      if (how === 'committed')
+        this.#checker.fail('P1', `${where} of ${txid} is committed, and no commit request lists it`)
+      return
+    }
     if (how === 'committed' && !this.#asked.has(txid)) {
       this.#checker.fail('P3', `${where} of ${txid} is committed, and no application had asked to commit it`)
     }
     if (this.#contradicted.has(txid)) return
     for (const [other, phase] of branches) {
-      if (phase === 'prepared' || phase === 'empty' || phase === how) continue
+      if (phase === 'prepared' || phase === 'empty' || phase === how || this.isStray(txid, other)) continue
       this.#checker.fail('P1', `${where} of ${txid} is ${how} and ${other} is ${phase}`)
     }
   }
@@ -132,10 +155,10 @@ export class BranchChecks {
     return this.#open.values()
   }
 
-  /** How the prepared branches of a transaction ended; undefined when none has ended. */
+  /** How the prepared branches of a transaction ended, except for strays; undefined when none has ended. */
   endOf(txid: string): Ended | undefined {
-    for (const phase of this.#byTxid.get(txid)?.values() ?? []) {
-      if (phase === 'committed' || phase === 'aborted') return phase
+    for (const [where, phase] of this.#byTxid.get(txid) ?? []) {
+      if ((phase === 'committed' || phase === 'aborted') && !this.isStray(txid, where)) return phase
     }
     return undefined
   }

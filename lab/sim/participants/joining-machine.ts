@@ -2,10 +2,10 @@ import type { BranchId, ClusterId, Txid } from '../../../src/base/index.ts'
 import type { Transaction } from '../../../src/client/index.ts'
 import type { Resource } from '../../../src/databases/sql/index.ts'
 import { joining } from '../../../src/participant/joining/index.ts'
+import { type CallReport, parseCallReport, REPORT_HEADER } from '../../../src/protocol/index.ts'
 import type { Process } from '../kernel/process.ts'
 import type { SimWorld } from '../kernel/world.ts'
 import { ParticipantMachine, type RunningProgram } from './machine.ts'
-import { tappedNetwork } from './tapped-network.ts'
 
 /** Applications sign their tickets with it. */
 export const TICKET_SECRET = 'the secret of the simulated bank'
@@ -16,7 +16,7 @@ export interface JoiningMachineOptions<Work> {
   readonly host: string
   readonly clusterId: ClusterId
   readonly coordinators: () => readonly string[]
-  /** Called after the instance has voted to commit a branch. */
+  /** Called for each prepared branch that a report names, before the report is sent. */
   readonly onVote: (machine: ParticipantMachine, txid: Txid, branch: BranchId) => void
   /** The service's own code: its database, and the work of a call. Resolves to the balance that it read. */
   readonly program: (process: Process) => {
@@ -55,18 +55,13 @@ async function open<Work>(
   process: Process,
   voted: (txid: Txid, branch: BranchId) => void,
 ): Promise<RunningProgram> {
-  const { clock, randomFill, later } = process
-  const network = tappedNetwork(process.network, (message) => {
-    if (message.kind !== 'vote') return
-    world.mark(`joining: votes ${message.vote}`)
-    if (message.vote === 'commit') voted(message.txid, message.branch)
-  })
+  const { clock, network, randomFill, later } = process
   const { resource, handler } = program(process)
   const joins = await joining(
     { coordinators: coordinators(), cluster: clusterId, resources: [resource], secret: TICKET_SECRET },
     { clock, network, randomFill, later },
   )
-  const answer = async ({ headers, work }: JoiningCall<Work>): Promise<JoiningAnswer> => {
+  const answer = async ({ headers, work }: JoiningCall<Work>, signal: AbortSignal): Promise<JoiningAnswer> => {
     let [balance, message]: [number | undefined, string] = [undefined, 'refused']
     const response = await joins.fetch(async (request) => {
       try {
@@ -75,16 +70,35 @@ async function open<Work>(
         message = (thrown as Error).message
       }
       return new Response(null, { status: balance === undefined ? 409 : 200 })
-    })(new Request(`http://${name}.test/`, { headers }))
-    world.mark(`joining: answers ${response.status}`)
+    })(requestOf(name, headers, signal))
+    if (process.alive) {
+      const report = parseCallReport(response.headers.get(REPORT_HEADER)!)!
+      world.mark(`joining: answers ${response.status}`)
+      world.mark(`joining: ${meaningOf(report)}`)
+      for (const { branch } of report.branches) voted(report.txid, branch)
+    }
     return { headers: Object.fromEntries(response.headers), balance, message }
   }
   process.channels.listen(`joins:${name}`, (channel) => {
-    channel.onMessage = async (call) => channel.send(await answer(call as JoiningCall<Work>))
+    const hangUp = new AbortController()
+    channel.onClose = () => hangUp.abort()
+    channel.onMessage = async (call) => channel.send(await answer(call as JoiningCall<Work>, hangUp.signal))
   })
   return {
     failed: new Promise(() => {}),
     close: () => joins.close(),
     unsettled: () => (joins.openCount === 0 ? [] : [`has ${joins.openCount} joined calls`]),
   }
+}
+
+function meaningOf({ state, branches, why }: CallReport): string {
+  if (state === 'joined') return branches.length > 0 ? 'votes commit' : 'votes readOnly'
+  if (state.endsWith('Vote')) return 'votes abort'
+  const refusal = why?.match(/^JOIN_\w+/)
+  return refusal ? `refuses, ${refusal[0]}` : `reports ${state}`
+}
+
+/** With the option `signal`, the request would follow it through a weak reference, and the garbage collector would take part in the run. */
+function requestOf(name: string, headers: JoiningCall<unknown>['headers'], signal: AbortSignal): Request {
+  return Object.defineProperty(new Request(`http://${name}.test/`, { headers }), 'signal', { value: signal })
 }

@@ -1,6 +1,7 @@
 import { type Prng, sleep } from '../../../src/base/index.ts'
 import { Concordat, OutcomeUnknownError, type Transaction, TransactionAbortedError } from '../../../src/client/index.ts'
 import type { Process } from '../kernel/process.ts'
+import { TICKET_SECRET } from '../participants/joining-machine.ts'
 import { Application } from './application.ts'
 import { isMistake } from './client-errors.ts'
 import { isOpen, type NotebookEntry, type OperationResult } from './notebook.ts'
@@ -100,7 +101,11 @@ export class BankApplication extends Application {
       by: this.name,
       now: () => world.nowMs,
     })
-    const options = { decisionTimeoutMs: process.random.pick([300, 1_000, 5_000]), closeTimeoutMs: 2_000 }
+    const options = {
+      decisionTimeoutMs: process.random.pick([300, 1_000, 5_000]),
+      closeTimeoutMs: 2_000,
+      secret: TICKET_SECRET,
+    }
     const { clock, randomFill } = process
     return {
       process,

@@ -1,4 +1,4 @@
-import { type ClusterId, type Prng, parseGid } from '../../../src/base/index.ts'
+import { type ClusterId, isExecution, type Prng, parseGid } from '../../../src/base/index.ts'
 import type { Resource } from '../../../src/databases/sql/index.ts'
 import { type DatabaseObserver, type Engine, SimDatabase, type SimSession, simResource } from '../databases/index.ts'
 import type { Process } from '../kernel/process.ts'
@@ -136,12 +136,12 @@ export class BankDatabase implements Victim, Place {
 
 /** Reports the branches of this cluster to the oracle. */
 function observerOf({ branches }: Oracle, cluster: ClusterId, database: string): DatabaseObserver {
-  const tell = (gid: string, to: (txid: string, where: string) => void): void => {
+  const tell = (gid: string, to: (txid: string, where: string, branch: number) => void): void => {
     const identity = parseGid(gid)
-    if (identity?.cluster === cluster) to(identity.txid, branchPlaceOf(database, identity.branch))
+    if (identity?.cluster === cluster) to(identity.txid, branchPlaceOf(database, identity.branch), identity.branch)
   }
   return {
-    prepared: (gid: string) => tell(gid, (txid, where) => branches.prepared(txid, where)),
+    prepared: (gid: string) => tell(gid, (txid, where, branch) => branches.prepared(txid, where, isExecution(branch))),
     ended: (gid: string, how: 'committed' | 'aborted') => tell(gid, (txid, where) => branches.ended(txid, where, how)),
     emptied: (gid: string) => tell(gid, (txid, where) => branches.emptied(txid, where)),
   }

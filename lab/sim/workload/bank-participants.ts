@@ -67,7 +67,7 @@ export class BankParticipants {
     const machines = [1, 2].map((number) =>
       this.#add(new JoiningMachine(world, { ...this.#nextMachine(), name: `${name}-desk-${number}`, program, onVote })),
     )
-    return new JoinedPlace(database, machines)
+    return new JoinedPlace(database, machines, this.#workload)
   }
 
   /**

@@ -128,6 +128,7 @@ export class BankWorkload extends Workload implements Bank {
     oracle.checkFree(this.#locked())
     this.#checkHeuristics()
     this.checkCoordinators()
+    if (oracle.branches.straysBesideCommits() > 0) this.world.mark('joining: a stray is rolled back beside a commit')
   }
 
   #locked(): readonly string[] {
@@ -143,11 +144,11 @@ export class BankWorkload extends Workload implements Bank {
       ?.transaction(txid)
   }
 
-  /** P7: a committed transaction is completed only after each of its branches has ended. */
+  /** P7: a committed transaction is completed only after each of the branches that it lists has ended. */
   #look(): void {
     if (this.world.failed) return
     for (const { txid, where } of this.oracle.branches.openOnes()) {
-      const view = this.#viewOf(txid)
+      const view = this.oracle.branches.isStray(txid, where) ? undefined : this.#viewOf(txid)
       if (view?.state === 'completed' && view.outcome?.kind === 'committed') {
         this.world.fail('P7', `${txid} is committed and completed, and ${where} is still prepared`)
       }

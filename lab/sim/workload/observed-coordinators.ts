@@ -1,5 +1,6 @@
 import type { BranchId, ClusterId, Txid } from '../../../src/base/index.ts'
 import type { RemoteCoordinators } from '../../../src/client/index.ts'
+import { type BranchRecord, databaseOf, executionOf } from '../../../src/protocol/index.ts'
 import type {
   AbortRequest,
   ClaimReply,
@@ -44,7 +45,7 @@ export class ObservedCoordinators implements CoordinatorClient {
 
   commit(request: CommitRequest): Promise<Reply> {
     const { txid, branches } = request
-    this.#oracle.branches.askedToCommit(txid)
+    this.#oracle.branches.askedToCommit(txid, branches.flatMap(executionPlaceOf))
     for (const { kind, vote, participant, branch } of branches) {
       if (kind === 'local' && vote === 'commit')
         this.#oracle.branches.votedCommit(txid, branchPlaceOf(participant, branch))
@@ -82,6 +83,11 @@ export class ObservedCoordinators implements CoordinatorClient {
     } else this.#oracle.refused(txid, reply.code)
     return reply
   }
+}
+
+function executionPlaceOf(record: BranchRecord): string | [] {
+  const number = executionOf(record)
+  return number === undefined ? [] : branchPlaceOf(databaseOf(record)!, number)
 }
 
 /** Whether the client may now prepare the txids of its claim. */

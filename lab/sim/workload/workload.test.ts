@@ -61,11 +61,15 @@ test('in a world without faults a bank over databases, stores and services commi
 test('calls that join take part in the same bank: what they do commits with it, or not at all', {
   timeout: PATIENCE_MS,
 }, async () => {
-  const { failure, tally, marks } = await simulate({ ...planOf(2, 'joining'), faults: [] })
-  expect(failure).toBeUndefined()
-  expect(tally.committed).toBeGreaterThan(10)
-  expect(tally.audits).toBeGreaterThan(0)
-  expect(marks.get('joining: votes commit')).toBeGreaterThan(5)
+  const reports: RunReport[] = []
+  for (const seed of [2, 7, 8]) reports.push(await simulate({ ...planOf(seed, 'joining'), faults: [] }))
+  const sum = (count: (report: RunReport) => number | undefined): number =>
+    reports.reduce((total, report) => total + (count(report) ?? 0), 0)
+  expect(reports.flatMap(({ failure }) => failure ?? [])).toEqual([])
+  expect(sum(({ tally }) => tally.committed)).toBeGreaterThan(30)
+  expect(sum(({ tally }) => tally.audits)).toBeGreaterThan(0)
+  expect(sum(({ marks }) => marks.get('joining: votes commit'))).toBeGreaterThan(15)
+  expect(sum(({ marks }) => marks.get('joining: a stray is rolled back beside a commit'))).toBeGreaterThan(0)
 })
 
 test('the raw workload asks participants, contradicts itself and asks what became of it', async () => {
