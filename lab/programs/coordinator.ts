@@ -10,6 +10,9 @@ export interface LoneCoordinator {
   stop(): Promise<void>
 }
 
+/** Callers sign their tickets with it. */
+export const SECRET = 'a secret that the programs share'
+
 /** Discards everything. */
 export const logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
 

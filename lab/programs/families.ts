@@ -25,12 +25,14 @@ export function generateAnyRound(cell: AnyCell, seed: number, count: number, { o
 
 /** The lines of each program, and the facts of the setup that the cell's name omits. */
 export function formatRound(round: AnyRound): { readonly programs: string[][]; readonly facts: string[] } {
-  if (hasServices(round)) return { programs: round.programs.map(formatServiceProgram), facts: ['b is pg/no-orm'] }
-  const { stacks, poolSize, cell, decideIn, hasProxy } = round.setup
+  const decider = round.setup.cell.mode === 'deciding' ? [`${round.setup.decideIn} decides`] : []
+  if (hasServices(round))
+    return { programs: round.programs.map(formatServiceProgram), facts: ['b is pg/no-orm', ...decider] }
+  const { stacks, poolSize, hasProxy } = round.setup
   const facts = [
     `b is ${stacks.b.driver}/${stacks.b.orm}`,
     `pools of ${poolSize}`,
-    ...(cell.mode === 'deciding' ? [`${decideIn} decides`] : []),
+    ...decider,
     ...(hasProxy ? ['with the proxy'] : []),
   ]
   return { programs: round.programs.map(formatProgram), facts }

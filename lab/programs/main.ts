@@ -22,7 +22,7 @@ Generates application programs, runs them on real servers, and checks that each 
   --count N       the number of programs, spread evenly over the cells (10000)
   --seed N        determines the programs, but not their timing (1)
   --cell FILTER   only cells with these parts in their names, such as pg/knex,kysely/off
-  --list          print the names of the cells: server/driver/ORM/mode/internals, or server/joined/framework
+  --list          print the names of the cells: server/driver/ORM/mode/internals, or server/joined/framework/mode
   --only A,B      concentrate on some hazards:${listed(MIXED_HAZARDS)}
                   isolated, in short rounds of their own:${listed(ISOLATED_HAZARDS)}
                   with services that join:${listed(SERVICE_HAZARDS)}

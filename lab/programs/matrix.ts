@@ -28,6 +28,7 @@ export type Framework = (typeof FRAMEWORKS)[number]
 export interface ServiceCell {
   readonly server: SqlServer
   readonly framework: Framework
+  readonly mode: 'fleet' | 'deciding'
 }
 
 export type AnyCell = Cell | ServiceCell
@@ -56,11 +57,11 @@ export function cellsOf(stack: Stack): Cell[] {
 }
 
 export const SERVICE_CELLS: readonly ServiceCell[] = (['postgres', 'mariadb', 'mysql'] as const).flatMap((server) =>
-  FRAMEWORKS.map((framework) => ({ server, framework })),
+  (['fleet', 'deciding'] as const).flatMap((mode) => FRAMEWORKS.map((framework) => ({ server, framework, mode }))),
 )
 
 export function cellName(cell: AnyCell): string {
-  if ('framework' in cell) return [cell.server, 'joined', cell.framework].join('/')
+  if ('framework' in cell) return [cell.server, 'joined', cell.framework, cell.mode].join('/')
   return [cell.server, cell.driver, cell.orm, cell.mode, cell.internals].join('/')
 }
 

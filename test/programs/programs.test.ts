@@ -2,7 +2,15 @@
 // @module-tag slow
 import { test } from 'vitest'
 import { CALLBACK_HAZARDS } from '../../lab/programs/callbacks/operations.ts'
-import { type Cell, cellsMatching, cellsOf, SERVICE_CELLS, STACKS, type Stack } from '../../lab/programs/matrix.ts'
+import {
+  type Cell,
+  cellsMatching,
+  cellsOf,
+  FRAMEWORKS,
+  SERVICE_CELLS,
+  STACKS,
+  type Stack,
+} from '../../lab/programs/matrix.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { testEach } from '../../lab/support/base/tags.ts'
 import { expectP10, slowOn, useLane } from './programs.support.ts'
@@ -24,8 +32,10 @@ testEach(['postgres', 'mariadb', 'mysql', 'mongodb'], slowOn)('P10 holds for eve
 // Twelve successive seeds cover the cells. Each cell also has calls with all other frameworks.
 for (const server of ['postgres', SEED % 12 < 6 ? 'mariadb' : 'mysql']) {
   const cells = SERVICE_CELLS.filter((cell) => cell.server === server)
+  const { framework } = cells[SEED % FRAMEWORKS.length]!
+  const modes = cells.filter((cell) => cell.framework === framework)
   test(`P10 holds for services that join on ${server}`, { tags: slowOn(server) }, () =>
-    expectP10(lane(), [cells[SEED % cells.length]!], amount(80, 300)),
+    expectP10(lane(), modes, amount(40, 300)),
   )
 }
 

@@ -1,9 +1,7 @@
 // Transactions that read through a function that notifies, beside a second branch in the same database.
 import { once } from 'node:events'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { type Clock, systemClock } from '../../../src/base/index.ts'
 import type { Concordat, Transaction } from '../../../src/exports/concordat.ts'
-import { startCoordinator } from '../coordinator.ts'
+import { SECRET, startCoordinator } from '../coordinator.ts'
 import type { Interpreter } from '../interpreter.ts'
 import type { Untyped } from '../stacks/client.ts'
 import { SIDE } from './operations.ts'
@@ -14,11 +12,6 @@ interface Setting {
   readonly run: (payload: string, sql: string) => Promise<unknown>
   /** A client of `pg` that listens for the notifications. */
   readonly listener: Untyped
-  readonly readerPool: Untyped
-  /** Lets the deadlines of the joined calls pass. */
-  readonly expire: () => void
-  /** Closes the service that reads. */
-  readonly close: () => Promise<void>
 }
 
 const NAMES = ['reader', 'other']
@@ -34,20 +27,10 @@ function inSetting(isJoined: boolean, use: (interpreter: Interpreter, setting: S
     const { address, cluster, stop } = await startCoordinator(load, {
       resources: NAMES.map((name) => ({ name, kind: 'postgres', url })),
     })
-    const options = { coordinators: address, logger }
-    const deadlines: (() => void)[] = []
-    const after: Clock['after'] = (ms, task) => {
-      if (ms > TIMEOUT_MS / 2) deadlines.push(task)
-      return systemClock.after(ms, task)
-    }
+    const options = { coordinators: address, logger, secret: SECRET }
     const { joining } = await load('joining')
     const services = await Promise.all(
-      resources.map((resource) =>
-        joining(
-          { ...options, cluster, resources: [resource], closeTimeoutMs: 50 },
-          { clock: { ...systemClock, after } },
-        ),
-      ),
+      resources.map((resource) => joining({ ...options, cluster, resources: [resource] })),
     )
     const concordat: Concordat = new (await load('concordat')).Concordat({ ...options, timeoutMs: TIMEOUT_MS })
     const listener = new Client({ connectionString: url })
@@ -64,10 +47,7 @@ function inSetting(isJoined: boolean, use: (interpreter: Interpreter, setting: S
         await query(tx, 0, 'select announce($1)', [payload])
         await query(tx, 1, sql)
       })
-    const expire = (): void => {
-      for (const task of deadlines.splice(0)) task()
-    }
-    await use(interpreter, { run, listener, readerPool: pools[0], expire, close: () => services[0].close() })
+    await use(interpreter, { run, listener })
     await concordat.close()
     await Promise.all(services.map((service) => service.close()))
     await Promise.all([stop(), listener.end(), ...pools.map((pool) => pool.end())])
@@ -83,27 +63,18 @@ async function abortFirst(interpreter: Interpreter, { run, listener }: Setting):
   interpreter.expect(payload === 'committed', 'wrong-answer', 'an aborted transaction has notified')
 }
 
-/** The other branch cannot vote while a rival has its key. The reader's connection must not wait for that beyond `end`. */
-async function outlast(interpreter: Interpreter, setting: Setting, end: 'expire' | 'close'): Promise<void> {
-  const { run, listener, readerPool } = setting
-  await listener.query('create table if not exists gates (id int unique initially deferred)')
-  await listener.query('delete from gates')
-  await listener.query('begin; insert into gates values (1)')
-  const running = run('late', 'insert into gates values (1)').catch(() => {})
-  while ((await listener.query('select from pg_locks where not granted')).rowCount === 0) await sleep(5)
-  // The reader votes meanwhile. If it is slower, it is rolled back as an open branch.
-  await sleep(100)
-  await setting[end]()
-  const dueMs = performance.now() + interpreter.app.environment.patienceMs / 2
-  while (readerPool.idleCount === 0 && performance.now() < dueMs) await sleep(5)
-  interpreter.expect(readerPool.idleCount > 0, 'wrong-answer', `a reader keeps its connection after ${end}()`)
-  await listener.query('rollback')
-  await running
+/** A joined call cannot wait for the decision, so a notification fails it. */
+async function abortBoth(interpreter: Interpreter, { run, listener }: Setting): Promise<void> {
+  const first = once(listener, 'notification')
+  await run('aborted', 'notify other').catch(() => {})
+  const reason = await run('refused', 'select').catch((error: Untyped) => error.reason)
+  await listener.query("notify news, 'last'")
+  const [{ payload }] = await first
+  interpreter.expect(reason === 'votedAbort', 'wrong-answer', 'a call that has notified did not vote to abort')
+  interpreter.expect(payload === 'last', 'wrong-answer', 'an aborted transaction has notified')
 }
 
 export const NOTIFICATION = {
   direct: inSetting(false, abortFirst),
-  joined: inSetting(true, abortFirst),
-  deadline: inSetting(true, (interpreter, setting) => outlast(interpreter, setting, 'expire')),
-  close: inSetting(true, (interpreter, setting) => outlast(interpreter, setting, 'close')),
+  joined: inSetting(true, abortBoth),
 }

@@ -31,7 +31,7 @@ export const SCENARIOS = {
   /** A plain read would escape before the connection is lost. */
   'lost-reader': { isRequest: true, isPossible: isMysql2, forms: ['view'] },
   /** A branch seems to have only read, but its function has sent a notification. */
-  notification: { isRequest: true, isPossible: isPg, forms: ['direct', 'joined', 'deadline', 'close'] },
+  notification: { isRequest: true, isPossible: isPg, forms: ['direct', 'joined'] },
   bluebird: {
     isRequest: true,
     isPossible: ({ server }) => server !== 'mongodb',

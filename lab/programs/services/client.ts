@@ -3,7 +3,6 @@ import { type IncomingMessage, request } from 'node:http'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import type { CallOptions, Transaction } from '../../../src/exports/concordat.ts'
-import { ESCAPES_HEADER } from '../../../src/protocol/index.ts'
 import { type Answer, type HeaderValues, METADATA, TICKET } from './frameworks.ts'
 import type { Call } from './program.ts'
 
@@ -18,7 +17,6 @@ export interface Outgoing {
   readonly options: CallOptions
   /** Whether `tx.joined` gets the status besides the headers. */
   readonly passesStatus: boolean
-  readonly losesEscapes: boolean
   /** The header of the request that the caller itself is handling. */
   readonly ownTicket: string
 }
@@ -43,7 +41,6 @@ export const CLIENTS: Readonly<Record<Call['via'], (tx: Transaction, outgoing: O
 
   async headers(tx, outgoing) {
     const answer = await post(outgoing, await tx.headers(outgoing.options))
-    if (outgoing.losesEscapes) delete answer.headers[ESCAPES_HEADER]
     tx.joined(answer.headers, outgoing.passesStatus ? answer.status : undefined)
     return answer
   },
@@ -53,8 +50,7 @@ export const CLIENTS: Readonly<Record<Call['via'], (tx: Transaction, outgoing: O
       const send = (url: string): Promise<Answer> => post({ ...outgoing, url }, { [METADATA.ticket]: ticket })
       if (outgoing.firstUrl !== undefined) report((await send(outgoing.firstUrl)).headers[METADATA.report])
       const answer = await send(outgoing.url)
-      const packed = answer.headers[METADATA.report]
-      report(outgoing.losesEscapes ? packed?.split(' ')[0] : packed)
+      report(answer.headers[METADATA.report])
       if (answer.status !== 200) throw new StatusError(answer.status)
       return answer
     }, outgoing.options),

@@ -2,26 +2,23 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import type * as Core from '../../../src/exports/concordat.ts'
 import type { Joining } from '../../../src/exports/joining.ts'
 import type { Outbox } from '../../../src/exports/messages.ts'
 import type { Environment } from '../application.ts'
-import { logger, startCoordinator } from '../coordinator.ts'
-import { delayWrites } from '../delay-writes.ts'
+import { logger, SECRET, startCoordinator } from '../coordinator.ts'
 import { MYSQL_USER } from '../inspector.ts'
 import type { Framework } from '../matrix.ts'
 import { SIDES, type Side } from '../program.ts'
 import type { Untyped } from '../stacks/client.ts'
 import { type Database, openDatabase } from '../stacks/database.ts'
-import { SERVICE_CLOCK } from './deadline.ts'
 import { listenAsEarlyVoter } from './early-voter.ts'
 import { type Handler, LISTENERS, METADATA, TICKET } from './frameworks.ts'
 import { type OwnService, serviceNameOf, startOwnService } from './participants.ts'
 import { callsIn, enlistsIn, LEVELS, type ServiceRound, votesEarly } from './program.ts'
 
-/** A coordinator, a caller, and two replicas of a service for each level. They share a process and its pools, but no async context. */
+/** A caller, two replicas of a service for each level, and perhaps a coordinator. They share a process and its pools, but no async context. */
 export interface Deployment {
   readonly concordat: Core.Concordat
   readonly currentTransaction: typeof Core.currentTransaction
@@ -40,7 +37,8 @@ export interface Deployment {
 
 /** Enough for all programs that run at once, which would otherwise deadlock. */
 const POOL_SIZE = 40
-const SLOW_ROLLBACK_MS = 30
+/** Each level's endpoints are below this path. */
+const ENDPOINTS = '/concordat'
 
 export async function deploy({ setup, programs }: ServiceRound, environment: Environment): Promise<Deployment> {
   const { entry, urls, patienceMs } = environment
@@ -52,42 +50,46 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
     return openDatabase(setup.stacks[name], url, POOL_SIZE, (pool) => wrap(pool, { name }), load, name)
   }
   const databases = { a: await open('a'), b: await open('b') }
-  if (programs.some(({ hazards }) => hazards.includes('expired-escape'))) slowDownRollbacks(databases.a)
 
   const enlists = programs.flatMap(({ body }) => enlistsIn(body))
   const ownSides = [...new Set(enlists.filter(({ fault }) => !votesEarly(fault)).map(({ side }) => side))]
   const earlyVoter = enlists.some(({ fault }) => votesEarly(fault)) ? await listenAsEarlyVoter() : undefined
-  const { address, cluster, stop } = await startCoordinator(load, {
-    resources: SIDES.map((name) => ({ name, kind: kindOf(name), url: urls[name] })),
-    participants: [...ownSides.map(serviceNameOf), ...(earlyVoter === undefined ? [] : [earlyVoter.configured])],
-    // Only the resolver ends a branch of this service that was left out.
-    ...(earlyVoter !== undefined && { resolver: { scanMs: 300 } }),
-  })
+  const fleet =
+    setup.cell.mode === 'deciding'
+      ? undefined
+      : await startCoordinator(load, {
+          resources: SIDES.map((name) => ({ name, kind: kindOf(name), url: urls[name] })),
+          participants: [...ownSides.map(serviceNameOf), ...(earlyVoter === undefined ? [] : [earlyVoter.configured])],
+          // Only the resolver ends a branch of this service that was left out.
+          ...(earlyVoter !== undefined && { resolver: { scanMs: 300 } }),
+        })
 
-  const { Concordat, currentTransaction }: typeof Core = await load('concordat')
+  const { Concordat, currentTransaction, service }: typeof Core = await load('concordat')
   const { joining } = await load('joining')
   const warnings: string[] = []
   const warn = ({ txid, gid }: Untyped, message: string): void => void warnings.push(`${txid ?? gid}: ${message}`)
-  const options = { coordinators: address, logger: { ...logger, warn } }
-  const concordat = new Concordat({ ...options, timeoutMs: patienceMs })
+  const shared = { logger: { ...logger, warn }, secret: SECRET }
+  const inFleet = fleet && { coordinators: fleet.address, cluster: fleet.cluster, logger: shared.logger }
   const resources = SIDES.map((side) => databases[side].resource)
-  const services: Joining[] = await Promise.all(
-    Array.from({ length: 2 * LEVELS }, () =>
-      joining(
-        { ...options, cluster, resources, timeoutMaxMs: patienceMs, closeTimeoutMs: 1 },
-        { clock: SERVICE_CLOCK },
-      ),
-    ),
-  )
+  const names = Array.from({ length: LEVELS }, (_, level) => `level-${level}`)
+  const services: Joining[] = []
+  for (const name of names.flatMap((each) => [each, each])) {
+    const place = inFleet ?? { name, path: `${ENDPOINTS}/${name}`, create: true }
+    services.push(await joining({ ...shared, ...place, resources, timeoutMaxMs: patienceMs, closeTimeoutMs: 1 }))
+  }
+  const used = programs.flatMap(({ body }) => callsIn(body)).map(({ framework }) => framework)
+  const { route, server, origin } = await serve(services, new Set(used))
+  const endpoints = names.map((name) => service(name, { url: `${origin}${ENDPOINTS}/${name}` }))
+  const decider = fleet
+    ? { coordinators: fleet.address }
+    : { decideIn: databases[setup.decideIn].resource, resources: [...resources, ...endpoints], create: true }
+  const concordat = new Concordat({ ...shared, ...decider, timeoutMs: patienceMs })
   const ownServices = new Map<Side | 'early-vote', OwnService>()
   for (const side of ownSides)
-    ownServices.set(
-      side,
-      await startOwnService(side, { setup, url: urls[side], load, options: { ...options, cluster } }),
-    )
+    ownServices.set(side, await startOwnService(side, { setup, url: urls[side], load, options: inFleet! }))
   if (earlyVoter !== undefined) {
     const sql = { query: async (text: string) => databases.b.original.sql(text) }
-    ownServices.set('early-vote', await earlyVoter.start(sql, { load, options: { ...options, cluster } }))
+    ownServices.set('early-vote', await earlyVoter.start(sql, { load, options: inFleet! }))
   }
   const outbox: Outbox | undefined = programs.some(({ hazards }) => hazards.includes('nested-send'))
     ? (await load('messages')).outbox(concordat, {
@@ -99,14 +101,12 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
     : undefined
   // This creates its tables.
   await outbox?.list()
-  const used = programs.flatMap(({ body }) => callsIn(body)).map(({ framework }) => framework)
-  const { route, server } = await serve(services, new Set(used))
 
   const close = async (): Promise<void> => {
-    server.close().closeAllConnections()
     await outbox?.close()
     await Promise.all([concordat, ...services, ...ownServices.values()].map((each) => each.close()))
-    await stop()
+    server.close().closeAllConnections()
+    await fleet?.stop()
     await Promise.all(SIDES.map((side) => databases[side].close()))
   }
   return {
@@ -131,28 +131,26 @@ async function serve(services: readonly Joining[], frameworks: ReadonlySet<Frame
     for (const framework of frameworks)
       listeners.set(`${index} ${framework}`, await LISTENERS[framework](joins, (url) => routeAt(url).handler))
   }
+  let turn = 0
   const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
+    // The replicas of a level take turns at its endpoints.
+    const level = request.url!.match(`^${ENDPOINTS}/level-(\\d)`)?.[1]
+    if (level !== undefined) return void services[2 * Number(level) + (turn++ % 2)]!.node()(request, response)
     const { handler, listener } = routeAt(request.url)
     if (handler.variant === 'access-log') request.once('end', handler.write)
     if (handler.variant === 'late-copy') handler.keepCopy(request.headers[TICKET] ?? request.headers[METADATA.ticket])
     if (handler.variant === 'hand-made') dropRawHeaders(request)
     if (handler.variant === 'overridden') overrideStatus(response)
     if (handler.variant === 'unjoined') void handler.write().then(() => response.end())
-    else if (handler.deadline !== undefined) handler.deadline.during(() => listener(request, response))
     else listener(request, response)
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
+  const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   const route: Deployment['route'] = (level, replica, framework, handler) => {
     routes.push({ handler, listener: listeners.get(`${2 * level + replica} ${framework}`)! })
-    return `http://127.0.0.1:${(server.address() as AddressInfo).port}/${routes.length - 1}`
+    return `${origin}/${routes.length - 1}`
   }
-  return { route, server }
-}
-
-/** As in a large transaction, so that PREPARE can arrive during a rollback. Only for mysql2. */
-function slowDownRollbacks({ original }: Database): void {
-  const pool: Untyped = original.handle
-  pool.on('connection', ({ stream }: Untyped) => delayWrites(stream, 'XA ROLLBACK', () => sleep(SLOW_ROLLBACK_MS)))
+  return { route, server, origin }
 }
 
 function dropRawHeaders(request: IncomingMessage): void {

@@ -4,7 +4,6 @@ import { Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import type { Joining } from '../../../src/exports/joining.ts'
 import type { Framework } from '../matrix.ts'
-import type { Deadline } from './deadline.ts'
 import type { Variant } from './program.ts'
 
 export type HeaderValues = Record<string, string>
@@ -17,8 +16,6 @@ export interface Answer {
 /** What a service does for one request, whatever its framework. */
 export interface Handler {
   readonly variant: Variant | undefined
-  /** Only if it is to pass early. */
-  readonly deadline: Deadline | undefined
   /** Runs the body of the call. @param ticket the request's header, as the handler sees it */
   run(ticket: unknown): Promise<Answer>
   /** Takes the ticket as it was before the middleware. */

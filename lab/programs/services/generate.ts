@@ -4,7 +4,6 @@ import { cellName, FRAMEWORKS, type Framework, type ServiceCell, type Stack } fr
 import { SIDES } from '../program.ts'
 import {
   type Call,
-  callsIn,
   type Enlist,
   enlistsIn,
   HANDLER_FAULTS,
@@ -27,13 +26,15 @@ export interface ServiceFocus {
 }
 
 const PLAIN_PG: Stack = { server: 'postgres', driver: 'pg', orm: 'no-orm' }
-/** Each call holds connections until the decision. */
+/** Each level of a call holds connections until its response. */
 const CALLS_MAX = 4
 /** From the ninth call on, the caller reuses branch numbers. */
 const REPETITIONS = 11
 const FORWARDS = ['forward', 'forward-raw', 'forward-unawaited'] as const
 /** A balancer or a proxy sends it twice. */
-const NEED_TICKET: readonly (ServiceHazard | undefined)[] = ['balanced', 'duplicated', 'duplicated-expired']
+const NEED_TICKET: readonly (ServiceHazard | undefined)[] = ['balanced', 'duplicated']
+/** Their services have handlers of their own, and are set up for coordinators. */
+const NEED_FLEET: readonly ServiceHazard[] = ['handlers', 'second-escape', 'early-vote', 'forbidden-vote']
 /** See `#mayBeParallel`. */
 const NEVER_PARALLEL: readonly (ServiceHazard | undefined)[] = ['trigger', 'second-escape', 'unjoined', 'late-response']
 
@@ -48,7 +49,7 @@ export function generateServiceRound(
   const random = new Prng(hash.digest().readUIntBE(0, 6))
   const a: Stack =
     cell.server === 'postgres' ? PLAIN_PG : { ...PLAIN_PG, server: cell.server, driver: 'mysql2-promise' }
-  const setup: ServiceSetup = { cell, stacks: { a, b: PLAIN_PG } }
+  const setup: ServiceSetup = { cell, stacks: { a, b: PLAIN_PG }, decideIn: random.pick(SIDES) }
   const hazards = SERVICE_HAZARDS.filter((hazard) => (only?.includes(hazard) ?? true) && isPossible(hazard, setup))
   const programs = Array.from({ length: count }, () => {
     const hasHazard = hazards.length > 0 && random.chance(only === undefined ? 0.5 : 0.9)
@@ -58,7 +59,8 @@ export function generateServiceRound(
 }
 
 function isPossible(hazard: ServiceHazard, { cell }: ServiceSetup): boolean {
-  if (hazard === 'trigger' || hazard === 'left-stream' || hazard.endsWith('-escape')) return cell.server !== 'postgres'
+  if (cell.mode === 'deciding' && NEED_FLEET.includes(hazard)) return false
+  if (hazard === 'trigger' || hazard === 'left-stream' || hazard === 'second-escape') return cell.server !== 'postgres'
   return !isVariant(hazard) || (VARIANTS[hazard] as readonly Framework[]).includes(cell.framework)
 }
 
@@ -68,10 +70,7 @@ function isVariant(hazard: ServiceHazard): hazard is Variant {
 
 function mayThrowAfter(body: Steps): boolean {
   // Only a vote reports these escapes, so the caller must request the commit.
-  return (
-    !callsIn(body).some(({ losesEscapes }) => losesEscapes) &&
-    !enlistsIn(body).some(({ fault }) => fault?.startsWith('escaping-work'))
-  )
+  return !enlistsIn(body).some(({ fault }) => fault?.startsWith('escaping-work'))
 }
 
 /** Generates a tree of ordinary calls. With a hazard, one more call in it has the hazard, and uses the cell's framework. */
@@ -122,11 +121,7 @@ class ServiceGenerator {
     if (hazard === 'forbidden-vote')
       return call(this.#insert(this.#work(), { kind: 'enlist', side: 'b', fault: hazard }))
     if (hazard === 'late-response') return { kind: hazard }
-    if (hazard === 'expired-escape') return this.#expiredEscape()
-    if (hazard === 'late-copy') {
-      // The service can prevent the commit only through a branch of its own.
-      return { ...call([this.#write(), ...this.#work(), this.#forward('forward-late')]), variant: hazard }
-    }
+    if (hazard === 'late-copy') return { ...call([...this.#work(), this.#forward('forward-late')]), variant: hazard }
     if (hazard === 'forwarded' || hazard === 'incoming') {
       const via = random.pick(FORWARDS)
       const forward = this.#forward(via)
@@ -135,8 +130,6 @@ class ServiceGenerator {
     }
     const body = this.#body(level + 1)
     if (hazard === undefined || hazard === 'repeated') return call(body)
-    // Otherwise the caller would reuse the first call's branch number, and that replica would refuse a later call as a repetition.
-    if (hazard === 'duplicated' || hazard === 'duplicated-expired') body.unshift(this.#write())
     if (hazard === 'relayed') body.push(this.#call(this.#work()))
     if (isVariant(hazard)) return { ...call(body), variant: hazard }
     if (hazard === 'throw') return call([...body, { kind: 'throw', isTransient: random.chance(0.5) }])
@@ -162,13 +155,6 @@ class ServiceGenerator {
     const fault = this.#random.pick([undefined, ...faults.filter((each) => !votesEarly(each))])
     if (fault === 'resetting-work' || fault === 'setting-work') return { kind: 'enlist', side: 'b', fault }
     return { kind: 'enlist', side: escapes(fault) ? 'a' : this.#random.pick(SIDES), fault }
-  }
-
-  #expiredEscape(): Call {
-    const random = this.#random
-    const call = this.#call(this.#insert(this.#work(), { kind: 'trigger' }), this.#cell.framework)
-    const variant = random.pick(['expired', 'swept'] as const)
-    return { ...call, variant, losesEscapes: call.via !== 'fetch' && random.chance(0.7) }
   }
 
   #repetitions(): Step[] {

@@ -7,7 +7,6 @@ import type { Client } from '../stacks/client.ts'
 import { type Attempt, PlannedError, type Reply, replied, type Trace } from '../trace.ts'
 import { handlersOf } from './branch-handlers.ts'
 import { CLIENTS, StatusError } from './client.ts'
-import { Deadline } from './deadline.ts'
 import type { Deployment } from './deployment.ts'
 import type { Answer, Handler } from './frameworks.ts'
 import { leaveStream } from './left-stream.ts'
@@ -65,8 +64,6 @@ export class ServiceInterpreter {
   /** How many writes and unawaited requests have not ended. They may outlive their call. */
   running = 0
   readonly #deployment: Deployment
-  /** They pass when the transaction has committed. */
-  readonly #deadlines: Deadline[] = []
 
   constructor(deployment: Deployment) {
     this.#deployment = deployment
@@ -85,7 +82,6 @@ export class ServiceInterpreter {
       () => ({ kind: 'returned' }),
       (error: unknown) => ({ kind: 'threw', error: nameDatabasesIn(error) }),
     )
-    if (trace.end.kind === 'returned') for (const deadline of this.#deadlines) deadline.pass()
     trace.isFinished = true
   }
 
@@ -116,7 +112,9 @@ export class ServiceInterpreter {
         scope.permitFailure(step.isTransient)
         throw new PlannedError(step.isTransient)
       case 'unprepared':
-        return scope.isFirstAttempt && b.pool.sql('insert into unprepared values (1)')
+        if (!scope.isFirstAttempt) return
+        scope.permitFailure(true)
+        return b.pool.sql('insert into unprepared values (1)')
       case 'trigger':
         scope.attempt.lateEscapes.set('a', 'trigger')
         return this.#write(scope, 'a', 'myisam_source')
@@ -202,6 +200,13 @@ export class ServiceInterpreter {
     if (isForwarded && parent.ticket === undefined) return
     const scope = parent.child(call.isOptional)
     this.scopes.push(scope)
+    if (call.via === 'forward-late') {
+      // The handler's vote is final by then, and no report lists this work.
+      scope.permitFailure()
+      scope.reply.state = 'failed'
+      parent.afterResponse = AsyncResource.bind(() => this.#send(call, scope, parent, tx).catch(() => {}))
+      return
+    }
     if (isForwarded) {
       scope.permitFailure()
       parent.permitFailure()
@@ -213,13 +218,6 @@ export class ServiceInterpreter {
       scope.attempt.mayAbort = true
       if (!call.isOptional) parent.mustFail = 'a success without a report'
       parent.mustNotRetry = 'a call that has committed by itself'
-    }
-    if (call.via === 'forward-late') {
-      // Even an optional call has succeeded by then, so its rollback aborts the transaction.
-      scope.attempt.mayAbort = true
-      scope.reply.state = 'done'
-      parent.afterResponse = AsyncResource.bind(() => this.#send(call, scope, parent, tx).catch(() => {}))
-      return
     }
     if (call.via === 'forward-unawaited') {
       // The application takes the call for a success.
@@ -247,15 +245,9 @@ export class ServiceInterpreter {
       this.#deployment.route(parent.calls.length, to, framework, handler)
     let finishUpload = (): void => {}
     const uploadEnd = new Promise<void>((resolve) => (finishUpload = resolve))
-    const expires = (variant === 'expired' || variant === 'swept') && scope.isFirstAttempt
-    const deadline = expires ? new Deadline() : undefined
     const handler: Handler = {
       variant,
-      deadline,
-      run: (ticket) => {
-        deadline?.noteHandler()
-        return this.#handle(call, scope, ticket)
-      },
+      run: (ticket) => this.#handle(call, scope, ticket),
       write: () =>
         variant === 'access-log' || variant === 'unjoined'
           ? this.#unobservedWrite(undefined)
@@ -268,39 +260,33 @@ export class ServiceInterpreter {
       ...handler,
       run: () => this.#write(scope, 'b').then(() => ({ status: 200, headers: {} })),
     }
-    const first =
-      variant === 'balanced' ? failing : variant?.startsWith('duplicated') && this.#lostCall(handler, parent)
-    // The error may then name every database of the joined services.
-    if (call.losesEscapes) scope.attempt.lateEscapes.set('b', 'trigger')
+    const first = variant === 'balanced' ? failing : variant === 'duplicated' && this.#lostCall(handler, parent)
     const branches = 2 * callsIn([call]).length + enlistsIn([call]).length
     const answer = await CLIENTS[via](tx, {
       url: route(replica, handler),
       discardedUrl: first ? route(1 - replica, first) : undefined,
       firstUrl: variant === 'fanned-out' ? route(1 - replica, writing) : undefined,
       uploadEnd: variant === 'listener' || (variant === 'late-listener' && via !== 'fetch') ? uploadEnd : undefined,
-      // The default suffices only for the caller's small calls.
-      options: { optional: call.isOptional, ...(!(parent.isCaller && branches <= 4) && { branches }) },
+      // Every write has a row of its own. The default of `branches` suffices only for the caller's small calls.
+      options: {
+        optional: call.isOptional,
+        independent: true,
+        ...(!(parent.isCaller && branches <= 4) && { branches }),
+      },
       passesStatus: variant !== 'returned-conflict' && call.omitsStatus !== true,
-      losesEscapes: call.losesEscapes === true,
       ownTicket: parent.ticket!,
     })
     await scope.afterResponse?.()
-    deadline?.pass()
-    if (variant === 'swept') await deadline?.swept
     return answer
   }
 
   /** A handler that writes and succeeds, but whose response the caller never receives. */
   #lostCall(handler: Handler, parent: Scope): Handler {
-    const deadline = handler.variant === 'duplicated-expired' ? new Deadline() : undefined
-    if (deadline !== undefined) this.#deadlines.push(deadline)
     const run = async (): Promise<Answer> => {
-      deadline?.noteHandler()
       await this.#insert(this.#newWrite(parent, 'b', { state: 'failed' }), 'b', 'bookings')
-      parent.hasLostCall = true
       return { status: 200, headers: {} }
     }
-    return { ...handler, deadline, run }
+    return { ...handler, run }
   }
 
   async #handle({ body, variant, framework }: Call, scope: Scope, ticket: unknown): Promise<Answer> {

@@ -20,8 +20,6 @@ export const VARIANTS = {
   balanced: ALL,
   /** A proxy first sends the request to the other replica, which writes and succeeds, and drops that response. */
   duplicated: ALL,
-  /** The same, and the deadline of the first call passes right after the commit. */
-  'duplicated-expired': ALL,
   /** An outer layer passes on a request without `rawHeaders`, as a test or a serverless adapter does. */
   'hand-made': WITH_REQUEST,
   /** The callback of `tx.call` first sends the ticket to the other replica, which writes and succeeds. */
@@ -50,13 +48,9 @@ export const VARIANTS = {
   'sent-twice': ['fastify'],
   /** The service has no middleware, so its write commits by itself and its response has no report. */
   unjoined: ALL,
-  /** In the first attempt, the call's deadline passes in its service after the response. */
-  expired: ALL,
-  /** The same, and the caller waits until the service has removed the call from its memory. */
-  swept: ALL,
   /** The handler forwards the ticket from `c.env.incoming`. */
   incoming: ['hono'],
-  /** The handler forwards an unmarked copy of the ticket after its response, and before the commit. */
+  /** The handler forwards an unmarked copy of the ticket after its response. That is like a repetition, which must not commit. */
   'late-copy': ALL,
   /** The status 409. The pool's listener writes when the call's connection is released, which must commit by itself. */
   'pool-listener': ALL,
@@ -105,7 +99,6 @@ const OTHER_HAZARDS = [
   'repeated',
   'forwarded',
   'handlers',
-  'expired-escape',
   'second-escape',
   'late-response',
   'early-vote',
@@ -127,8 +120,6 @@ export interface Call {
   /** Whether the caller continues after an error status, although the call is not optional. */
   readonly isUnchecked: boolean
   readonly variant?: Variant | undefined
-  /** Whether the response loses the part of the report that names escapes. Not with `tx.fetch`. */
-  readonly losesEscapes?: boolean
   /** Whether `tx.joined` gets only the headers. */
   readonly omitsStatus?: boolean
   /** The handler. */
@@ -176,6 +167,8 @@ export interface ServiceSetup {
   readonly cell: ServiceCell
   /** `b` is always in PostgreSQL. */
   readonly stacks: Readonly<Record<Side, Stack>>
+  /** Only for the mode `deciding`. */
+  readonly decideIn: Side
 }
 
 export interface ServiceRound {

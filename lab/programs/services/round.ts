@@ -12,7 +12,6 @@ import { ServiceInterpreter } from './interpreter.ts'
 import type { ServiceRound } from './program.ts'
 
 const CONCURRENCY = 3
-const LOST_CALL = 'without a call that had succeeded'
 /** To the oracle, a program with services is one transaction, whose calls are like nested transactions. */
 const TRANSACTION: Program = { frame: { kind: 'transaction' }, attempts: 2, fault: undefined, hazards: [], body: [] }
 
@@ -133,14 +132,12 @@ function judgeProgram({ trace, scopes, hooks }: ServiceInterpreter, evidence: Ev
 
 /** Call it when all branches have ended. */
 async function missingWarning(interpreter: ServiceInterpreter, { warnings }: Deployment): Promise<string | undefined> {
-  const { trace, scopes, txids, processWarnings } = interpreter
+  const { scopes, txids, processWarnings } = interpreter
   for (const pattern of processWarnings) if ((await countWarnings(pattern)) === 0) return pattern.source
-  const committed = trace.end.kind === 'returned' ? trace.attempts.at(-1) : undefined
   return scopes
-    .flatMap(({ attempt, mustWarnOf, hasLostCall }) => {
+    .flatMap(({ attempt, mustWarnOf }) => {
       const logged = warnings.filter((line) => line.includes(txids.get(attempt)!))
-      const due = hasLostCall && attempt === committed ? [...mustWarnOf, LOST_CALL] : mustWarnOf
-      return due.filter((text) => !logged.some((line) => line.includes(text)))
+      return mustWarnOf.filter((text) => !logged.some((line) => line.includes(text)))
     })
     .at(0)
 }

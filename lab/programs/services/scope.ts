@@ -18,8 +18,6 @@ export class Scope {
   mustBeNamed: string | undefined
   /** Parts of the warnings that a service must log about its transaction. */
   readonly mustWarnOf: string[] = []
-  /** Whether a service has done work for it, and its response was dropped. */
-  hasLostCall = false
   /** The header of the handler's request. */
   ticket: string | undefined
   /** What its handler does after the response. The code that made the call waits for it. */
