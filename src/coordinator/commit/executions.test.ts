@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { branch, CLUSTER, newTxid, settle, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
 import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import { MemoryLog } from '../../../lab/support/coordinator/memory-log.ts'
-import { type BranchId, silentLogger, slotOf, type Txid } from '../../base/index.ts'
+import { type BranchId, type Gid, silentLogger, slotOf, type Txid } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { type BranchRecord, executionName, PLACEHOLDER_BRANCH, withWitnessMark } from '../../protocol/index.ts'
 import { InDoubtSurvey } from '../admin/in-doubt/in-doubt-survey.ts'
@@ -124,14 +124,24 @@ test('the commit of the placeholder has the executions of failed calls rolled ba
   expect([stock.done, lines]).toEqual([[`abort ${stray}`], []])
 })
 
-test('after a snapshot the numbers of a finished commit are unknown, so a rollback is reported', async () => {
-  const { bench, stock, stray } = await openCommit()
+test.for([
+  ['a stray is rolled back', false],
+  ['a commit that a failover has lost is repeated', true],
+] as const)('P1: after a snapshot only the slots of a finished commit are known, and %s', async ([, isLost]) => {
+  const { bench, stock, txid } = await openCommit()
   stock.busy.clear()
   await bench.clock.advance(5_000)
   bench.log.follow()
-  const log = new MemoryLog()
-  const { lines } = await world(log, stock, () => log.install(bench.log.snapshot()))
-  expect([stock.done.at(-1), lines]).toEqual([`abort ${stray}`, [expect.stringContaining('no longer known')]])
+  const [log, database] = [new MemoryLog(), isLost ? new FakeDatabase() : stock]
+  const [inSlot, elsewhere] = [isLost ? LISTED : STRAY + 64, STRAY + 1].map((each) =>
+    database.prepare(txid, each as BranchId),
+  )
+  const missing = async (gids: readonly Gid[]) => (isLost ? gids : [])
+  Object.assign(database, { witnesses: { missing, serverRun: async () => 'run' } })
+  await world(log, database, () => log.install(bench.log.snapshot()))
+  expect(database.done).toEqual(
+    expect.arrayContaining([`${isLost ? 'commit' : 'abort'} ${inSlot}`, `abort ${elsewhere}`]),
+  )
 })
 
 test('the listed execution of an open commit is no stray, however many others commit meanwhile', async () => {

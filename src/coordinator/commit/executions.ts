@@ -119,6 +119,12 @@ export class Executions {
     return isExecution(branch) && this.#ledger.answer(txid).kind === 'committed' && !this.of(txid)?.includes(branch)
   }
 
+  /** Defined if a finished commit lists an execution in the slot of `branch`, and it is no longer known which: the table of its witness row. */
+  forgottenIn(database: string, txid: Txid, branch: BranchId): string | undefined {
+    if (this.of(txid) !== undefined) return undefined
+    return this.#ledger.witnessedOf(database, txid).find((each) => each.branch === slotOf(branch))?.table
+  }
+
   /** Whether this is an execution whose caller still runs its callback. It is prepared for all that time, and is not overdue. */
   awaitsCaller(txid: Txid, branch: BranchId): boolean {
     return isExecution(branch) && this.#running.has(txid) && this.#ledger.answer(txid).kind === 'unknown'

@@ -13,7 +13,7 @@ import { emptyLedgerState, type LedgerState } from './state.ts'
 import { validateState } from './validate.ts'
 import { type ListFilter, listViews, transactionViewOf } from './views.ts'
 import { suggestWatermark, type WatermarkPolicy } from './watermark.ts'
-import { type WitnessedBranch, witnessedIn } from './witnessed.ts'
+import { type WitnessedBranch, witnessedIn, witnessedOf } from './witnessed.ts'
 
 /**
  * The coordinator's state machine: committed log records in, effects out. Synchronous and deterministic; every replica
@@ -130,6 +130,10 @@ export class Ledger {
   /** Branches of finished commits that must have a witness row in `database`. Scans every transaction of the page. */
   witnessed(database: string, page: number): readonly WitnessedBranch[] {
     return witnessedIn(this.#state, database, page)
+  }
+
+  witnessedOf(database: string, txid: Txid): readonly WitnessedBranch[] {
+    return witnessedOf(this.#state, database, txid)
   }
 
   /** Overrides, oldest first: the latest thousand, and all that are not acknowledged yet. */

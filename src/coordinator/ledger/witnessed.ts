@@ -67,6 +67,14 @@ export function witnessedIn(state: LedgerState, database: string, page: number):
   return found
 }
 
+/** The same for one transaction. */
+export function witnessedOf(state: LedgerState, database: string, txid: Txid): WitnessedBranch[] {
+  const { words, finished, watermarkMs } = state
+  const word = txidTimeMs(txid) < watermarkMs ? undefined : finished.get(txid)?.word
+  const list = word !== undefined && words.unpack(word) === COMMITTED ? words.nameIn(word) : undefined
+  return rowsIn(list ?? '', database).map((row) => ({ txid, ...row }))
+}
+
 function rowsIn(list: string, database: string): Omit<WitnessedBranch, 'txid'>[] {
   return list.split('\n').flatMap((line) => {
     const [branch, name, ...table] = line.replace(' undefined @', ' ').split(' ')

@@ -4,6 +4,8 @@ import {
   type ClusterId,
   isExecution,
   type Logger,
+  makeGid,
+  slotOf,
   type Txid,
   unreachable,
 } from '../../base/index.ts'
@@ -46,9 +48,6 @@ export interface BranchSettlerParts {
   readonly bounded: <T>(call: Promise<T>) => Promise<T>
 }
 
-const UNKNOWN_EXECUTION =
-  'a branch of a joined call is rolled back, because it is no longer known which ones its transaction committed. That is right unless the database has lost a commit in a failover'
-
 /**
  * Settles one prepared branch by the rules of the commit protocol. The resolver uses it.
  *
@@ -84,7 +83,8 @@ export class BranchSettler {
     this.#misses.delete(keyOf(branch.txid, branch))
     const known = decisionOf(await this.#ask(branch, mayPresume))
     if (known === undefined) return false
-    const isCovered = known === 'abort' || this.#isCovered(branch)
+    const isCovered =
+      known === 'abort' || (isExecution(branch.branch) ? await this.#isListed(branch) : this.#isCovered(branch))
     const decision = isCovered ? known : 'abort'
     const { remote, bounded, logger } = this.#parts
     const { name: resource } = remote
@@ -155,16 +155,20 @@ export class BranchSettler {
     )
   }
 
+  /** If only the slot is known, the listed execution has left its witness row, unless its commit was lost and this is it. */
+  async #isListed({ cluster, txid, branch }: PreparedBranch): Promise<boolean> {
+    const { coordinator, remote, bounded } = this.#parts
+    const [table, rows] = [coordinator.executions.forgottenIn(remote.name, txid, branch), remote.ended?.witnesses]
+    if (table === undefined || rows === undefined) return !coordinator.executions.isStray(txid, branch)
+    return (await bounded(rows.missing([makeGid(cluster, txid, slotOf(branch))], table))).length > 0
+  }
+
   /**
    * The ledger forgets the branches of a finished commit, but all of them had acknowledged. So a branch that is still
    * prepared is one of them: its database lost the commit that it had acknowledged.
    */
   #isCovered({ txid, branch, gid, isPromised = true, isEarly = false }: PreparedBranch): boolean {
     const { coordinator, logger, remote } = this.#parts
-    if (isExecution(branch)) {
-      if (coordinator.executions.of(txid) === undefined) logger.warn({ resource: remote.name, gid }, UNKNOWN_EXECUTION)
-      return !coordinator.executions.isStray(txid, branch)
-    }
     // A branch that never voted has not acknowledged anything either, nor has one that is still listed since its early vote. They are
     // covered only while the commit waits for them.
     if (!isPromised || isEarly) return coordinator.awaited(txid)?.some((record) => record.branch === branch) ?? true
