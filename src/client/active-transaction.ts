@@ -197,7 +197,8 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   /** See `CallTicket.written`. */
   get written(): readonly string[] {
     const { name, ticket } = this.parts.joined ?? {}
-    const own = name !== undefined && databasesIn(this.branches).some((each) => each.mayHaveWritten) ? [name] : []
+    const own =
+      name !== undefined && databasesIn(this.branches).some(({ session }) => session?.hasWritten) ? [name] : []
     const called = this.branches.flatMap((each) => ('reported' in each ? each.reported : []))
     const writers = called.filter(({ branch, kind }) => isExecution(branch) && kind !== 'locks')
     return [...new Set([...(ticket?.written ?? []), ...own, ...writers.map(({ participant }) => participant)])]

@@ -1,7 +1,7 @@
 import { parseGid, type Txid } from '../../base/index.ts'
+import type { Background } from '../background.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
 import type { Ending } from '../hooks.ts'
-import type { JoinedService } from './joined-transaction.ts'
 
 /** After this many looks, which take some minutes, the outcome counts as unknown. */
 const LOOKS_MAX = 60
@@ -13,7 +13,7 @@ const LOOKS_MAX = 60
 export async function endingOf(
   txid: Txid,
   prepared: readonly DatabaseBranch[],
-  { background }: Pick<JoinedService, 'background'>,
+  background: Background,
 ): Promise<Ending> {
   let ending: Ending = 'unknown'
   const look = async (): Promise<boolean> => {

@@ -323,7 +323,7 @@ export class JoinedTransaction {
     const prepared = this.branches.filter(({ isInDoubt }) => isInDoubt)
     this.#state = { kind: 'joined' }
     this.#end()
-    if (this.#hooks !== undefined) this.#runHooks(endingOf(this.txid, prepared, this.#service))
+    if (this.#hooks !== undefined) this.#runHooks(endingOf(this.txid, prepared, this.#service.background))
   }
 
   #fail(state: JoinedState & { kind: 'failed' }): void {

@@ -252,6 +252,8 @@ export class OutgoingCalls {
       answer = await fetch(input, { ...init, headers, signal, redirect })
     } catch (error) {
       this.#failed(call, 'got no answer', true, error)
+      // A broken connection has no code that `attempts` knows.
+      if (!signal.aborted && error instanceof Error) Reflect.set(error, 'retryable', true)
       throw error
     }
     const report = this.#read(answer.headers)
