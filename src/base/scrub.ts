@@ -3,16 +3,20 @@ import { ConcordatError, withCauses } from './errors.ts'
 
 // Everything that Concordat logs, traces or stores as a reason passes through here.
 
-/** The password of a URL, a query parameter that is named like a credential, and the value of an Authorization header. */
-const CREDENTIALS =
-  /(:\/\/[^\s/:@]*:)[^\s/]+(?=@)|([?&][\w-]{0,30}(?:key|token|secret|password|signature|sig)=)[^\s&"']+|\b(Bearer |Authorization: \w+ )(?![a-z]{1,15}\b(?![\w.-]\w))[\w.~+/=-]+/gi
+/** The first group of each precedes the credential. */
+const CREDENTIALS = [
+  /(:\/\/[^\s/:@]*:)[^\s/]+(?=@)/g,
+  /([?&][\w-]{0,30}(?:key|token|secret|password|signature|sig)=)[^\s&"']+/gi,
+  // Not an ordinary word, as in "Bearer token missing".
+  /\b(Bearer |Authorization: \w+ )(?![a-z]{1,15}\b(?![\w.-]\w))[\w.~+/=-]+/gi,
+]
 
 /** Fields that classify an error. Any other may hold its request, a statement or a user's values. */
 const KEPT = ['code', 'errno', 'sqlState', 'syscall', 'status', 'statusCode', 'constraint']
 
-/** Masks the credentials that a message quotes. */
+/** Masks a URL's password, a query parameter that is named like a credential, and the value of an Authorization header. */
 export function scrubText(text: string): string {
-  return text.replace(CREDENTIALS, '$1$2$3***')
+  return CREDENTIALS.reduce((masked, pattern) => masked.replace(pattern, '$1***'), text)
 }
 
 /** A copy with only the name, message, stack and codes of an error and its causes. Concordat's own keep their class and fields. */
