@@ -257,17 +257,13 @@ export class StepRunner {
     return saga.noteOf(step).key ?? plainKey(saga.name, saga.id, step)
   }
 
-  /**
-   * The note with the key of a new call. Releases before 0.4.0 know only plain keys. So the key stays plain if
-   * such a release began the saga with an id that needs encoding, or while one of its runners is alive and could retry
-   * the call.
-   */
+  /** The note with the key of a new call. A saga without `KEYS_NOTE` keeps plain keys, even if its id needs encoding. */
   #keyNote(step: string): Partial<StepNote> {
     const { name, id, events } = this.#saga
     const plain = plainKey(name, id, step)
     const key = uniqueKey(name, id, step, events.get(KEYS_NOTE)?.data)
     const isOlder = !isHeaderValue(plainKey(name, id, '')) && !events.has(KEYS_NOTE)
-    return key === plain || isOlder || this.#parts.hasOlderRunners() ? {} : { key }
+    return key === plain || isOlder ? {} : { key }
   }
 
   async #callOnce<T>(

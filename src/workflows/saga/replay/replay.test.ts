@@ -144,15 +144,6 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
     await send("INSERT INTO concordat_saga VALUES ('keys', ?, 'running', '{}', NULL, NULL, 1, NULL, 0, 0)", 'Zoë')
     await saga.run('Zoë', {}).catch(() => {})
     expect(keys[12]).toBe('keys/Zoë/pay')
-
-    // A runner of an earlier release could retry the call, and would use the plain key.
-    await saga.trips.close()
-    await send("INSERT INTO concordat_saga_runner VALUES ('older', 9000000000000), ('older#session', 0)")
-    onTestFinished(async () => void (await send("DELETE FROM concordat_saga_runner WHERE id LIKE 'older%'")))
-    const beside = application.start()
-    const mixed = beside.define('keys', (each) => each.call('pay', ({ key }) => key))
-    await beside.start()
-    expect(await mixed.run('Zoë 2', {})).toBe('keys/Zoë 2/pay')
   })
 
   test('sagas with the same name and id have different keys in two journals, and after the first was deleted', async () => {

@@ -8,7 +8,7 @@ import type { RunnerBase } from './runner-parts.ts'
  * fences it off.
  */
 export const SILENT_MS = 3_000
-/** The suffix of the name of every runner whose release supports notes. */
+/** The suffix of a runner's name, by which 0.5.0 knows that the runner reads notes. */
 export const RUNNER_MARK = '.n'
 /** After this time the rows of a silent runner are deleted. */
 const FORGOTTEN_MS = 60_000
@@ -24,8 +24,6 @@ const RECOVERY_MS = 1_000
 export class Heartbeat {
   /** Runners that missed their heartbeats, and whose sessions have ended. */
   dead: readonly string[] = []
-  /** Whether a runner without `RUNNER_MARK` was alive at the last heartbeat. */
-  hasOlderRunners = false
   readonly #parts: RunnerBase
   readonly #onGone: () => void
   #timer: Timer | undefined
@@ -63,7 +61,7 @@ export class Heartbeat {
 
   /** Writes the first heartbeat. @throws any error of the journal */
   async announce(): Promise<void> {
-    this.#detectOlderRunners(await this.#exchange(), [])
+    await this.#exchange()
   }
 
   start(): void {
@@ -84,12 +82,6 @@ export class Heartbeat {
   #exchange(): Promise<readonly RunnerHeartbeat[]> {
     const { journal, runner } = this.#parts
     return journal.runPlain((send) => journal.beat(send, runner, this.#graceMs).then(() => journal.runners(send)))
-  }
-
-  #detectOlderRunners(all: readonly RunnerHeartbeat[], dead: readonly string[]): void {
-    this.hasOlderRunners = all.some(
-      ({ id, forMs }) => !id.endsWith(RUNNER_MARK) && forMs <= SILENT_MS && !dead.includes(id),
-    )
   }
 
   #recordBeat(): void {
@@ -119,7 +111,6 @@ export class Heartbeat {
         const isMissed = Math.max(forMs, this.#beatMs - this.#known.get(id)!.sinceMs) > MISSED_MS
         if (isMissed && forMs <= SILENT_MS && id !== runner && (await journal.hasEnded(session))) dead.push(id)
       }
-      this.#detectOlderRunners(all, dead)
       // One at a time, so that the next heartbeat is not late.
       const old = all.find(({ forMs }) => forMs > FORGOTTEN_MS)
       if (old !== undefined) await journal.runPlain((send) => journal.leave(send, old.id))

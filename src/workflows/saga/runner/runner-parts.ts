@@ -33,6 +33,4 @@ export interface SagaRunParts extends RunnerBase {
   readonly slots: ConcurrencySlots
   /** Called when another runner has taken a saga that this one was running. */
   readonly onReplaced: () => void
-  /** Whether a runner of a release that ignores notes is alive. */
-  readonly hasOlderRunners: () => boolean
 }

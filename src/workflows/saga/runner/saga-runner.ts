@@ -55,12 +55,7 @@ export class SagaRunner {
 
   constructor(parts: SagaRunnerParts) {
     this.#slots = new ConcurrencySlots(parts.concurrency, () => this.#hasBacklog && this.look())
-    this.#parts = {
-      ...parts,
-      slots: this.#slots,
-      onReplaced: () => this.#heartbeat.wasReplaced(),
-      hasOlderRunners: () => this.#heartbeat.hasOlderRunners,
-    }
+    this.#parts = { ...parts, slots: this.#slots, onReplaced: () => this.#heartbeat.wasReplaced() }
     this.#suspended = new SuspendedSagas(parts)
     this.#heartbeat = new Heartbeat(parts, () => this.look())
     this.#watch = new JournalWatch(parts, () => parts.names().map((name) => this.#runnable(name)))
