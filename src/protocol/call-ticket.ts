@@ -1,5 +1,5 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import { BRANCHES_MAX, type BranchId, type ClusterId, type Txid } from '../base/index.ts'
+import { BRANCHES_MAX, type BranchId, type ClusterId, TXID_PATTERN, type Txid } from '../base/index.ts'
 
 /** The header `concordat-tx` of a call inside a transaction, parsed. */
 export interface CallTicket extends Callers {
@@ -59,7 +59,7 @@ export interface ReadTicket extends CallTicket {
 
 export function readCallTicket(header: string, secrets: readonly string[]): ReadTicket | 'malformed' {
   const match = header.length > TICKET_CHARACTERS_MAX ? null : TICKET.exec(header)
-  if (match === null) return 'malformed'
+  if (match === null || !TXID_PATTERN.test(match[3]!)) return 'malformed'
   const [, text, cluster, txid, call, slots, timeout, expires, written, own, services, unreached, signature] = match
   const isSigner = (secret: string): boolean =>
     timingSafeEqual(Buffer.from(signature!), Buffer.from(signatureOf(text!, secret)))

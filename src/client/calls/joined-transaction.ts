@@ -400,7 +400,8 @@ export class JoinedTransaction {
     if (below !== undefined) return { state: below.state, why: `its call to "${below.service}" failed: ${below.why}` }
     const reason = abortCause instanceof TransactionAbortedError ? abortCause.reason : undefined
     // A call below that has failed like this has given the handler its response.
-    const isHandlers = reason === 'requested' || (reason === 'callFailed' && !mayRunAgain(abortCause))
+    const isHandlers =
+      reason === 'requested' || reason === 'cancelled' || (reason === 'callFailed' && !mayRunAgain(abortCause))
     const poison = this.branches.map(({ session }) => session?.poisonedBy).find(isRetryable)
     const stop = abortCause instanceof ConcordatError && !isHandlers ? abortCause : poison
     if (stop === undefined) return { state: 'failed', why: objection?.message }
