@@ -14,6 +14,7 @@ import { configSchema } from '../../src/coordinator/config/config.ts'
 import { CoordinatorServer } from '../../src/coordinator/server/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { freePorts, type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { type Joining, type JoiningOptions, joining } from '../../src/participant/joining/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
@@ -80,7 +81,7 @@ export class Places {
   /** What is prepared, in both. */
   async prepared(): Promise<readonly string[]> {
     const { rows } = await this.stockPool.query<{ gid: string }>('select gid from pg_prepared_xacts')
-    const [xids] = (await this.mailPool?.query('xa recover')) ?? [[]]
+    const [xids] = (await outside(() => this.mailPool?.query('xa recover'))) ?? [[]]
     return [...rows.map(({ gid }) => gid), ...(xids as { data: unknown }[]).map(({ data }) => String(data))]
   }
 

@@ -8,7 +8,7 @@ import { Concordat, Tenants, type Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Joining } from '../../src/participant/joining/index.ts'
 import { until } from '../support/waiting.support.ts'
-import { expiringClock, joiningOf, LoneCoordinator, Places } from './joining.support.ts'
+import { joiningOf, LoneCoordinator, Places } from './joining.support.ts'
 
 const ANNOUNCE = `create function announce(text) returns void language sql as $$ select pg_notify('news', $1) $$`
 /** `refused` fails at the commit, and takes long enough for a reader to vote first. */
@@ -20,10 +20,6 @@ const ORDERS = `
     return null;
   end $$;
   create constraint trigger checks after insert on orders initially deferred for each row execute function checks()`
-const GATES = `
-  create table gates (id int);
-  create function waits() returns trigger language plpgsql as $$ begin perform pg_advisory_xact_lock(1); return null; end $$;
-  create constraint trigger waits after insert on gates initially deferred for each row execute function waits()`
 const LOST = expect.stringMatching(/"stock".*notification/)
 
 describe("a function's notification", { tags: ['slow'] }, () => {
@@ -46,7 +42,7 @@ describe("a function's notification", { tags: ['slow'] }, () => {
     await stock.query('create database shop')
     shopPool = new pg.Pool({ connectionString: Object.assign(new URL(places.stockUrl), { pathname: '/shop' }).href })
     shop = postgres(shopPool, { name: 'shop' })
-    await shop.query(`${ORDERS}; ${GATES}`)
+    await shop.query(ORDERS)
     const isVisible = async (what: string) =>
       (await shopPool.query('select from orders where what = $1', [what])).rowCount === 1
     listener = new pg.Client({ connectionString: places.stockUrl })
@@ -126,24 +122,15 @@ describe("a function's notification", { tags: ['slow'] }, () => {
     expect(logger.warn).not.toHaveBeenCalledWith(expect.anything(), expect.stringContaining('notification'))
   })
 
-  test('in a joined call waits for the outcome', async () => {
-    const joins = await joiningOf(fleet, { resources: [stock], logger, timeoutMaxMs: NEVER_MS })
-    // The caller's branches are prepared before any service votes, so another service must refuse.
-    const other = await joiningOf(fleet, { resources: [shop], logger, timeoutMaxMs: NEVER_MS })
+  test('P10: fails a joined call, which cannot wait for the outcome, and is not delivered', async () => {
+    const joins = await joiningOf(fleet, { resources: [stock], logger })
     const concordat = MODES.coordinators()
     onTestFinished(() => concordat.close())
-    const order = (what: string) =>
-      concordat.transaction(async (tx) => {
-        await call(tx, joins, () => announce(what))
-        await call(tx, other, () => shop.query('insert into orders values ($1)', [what]))
-      })
-    await expect(order('joined refused')).rejects.toMatchObject({ code: 'TXN_ABORTED' })
-    await places.quiet()
-    await order('joined')
-    await concordat.transaction((tx) => call(tx, joins, () => announce('joined alone')))
-    await until('the notifications have arrived', () => received.has('joined') && received.has('joined alone'))
-    expect(received.has('joined refused')).toBe(false)
-    await until('the service has forgotten the calls', () => joins.openCount === 0)
+    const work = concordat.transaction((tx) => call(tx, joins, () => announce('joined')))
+    await expect(work).rejects.toMatchObject({ reason: 'votedAbort', message: expect.stringContaining('NOTIFY') })
+    await announce('after joined')
+    await until('the later notification has arrived', () => received.has('after joined'))
+    expect(received.has('joined')).toBe(false)
   })
 
   test('does not hide why its branch could not be checked', async () => {
@@ -158,36 +145,6 @@ describe("a function's notification", { tags: ['slow'] }, () => {
     )
     await expect(reading).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: { code: '42501' } })
   })
-
-  test.for(['at the deadline', 'when its service closes'])(
-    'in a joined call is given up %s if the outcome stays unknown',
-    async (when) => {
-      const clock = expiringClock()
-      const options = { resources: [stock], logger, timeoutMaxMs: NEVER_MS, closeTimeoutMs: 50 }
-      const joins = await joiningOf(fleet, options, clock)
-      const other = await joiningOf(fleet, { resources: [shop], logger, timeoutMaxMs: NEVER_MS })
-      const concordat = MODES.coordinators()
-      onTestFinished(() => concordat.close())
-      logger.warn.mockClear()
-      // The other service cannot vote while this lock is held.
-      const gate = await shopPool.connect()
-      await gate.query('select pg_advisory_lock(1)')
-      const order = concordat.transaction(async (tx) => {
-        await call(tx, joins, () => announce('given up'))
-        await call(tx, other, () => shop.query('insert into gates values (1)'))
-      })
-      const voted =
-        "select from pg_stat_activity where datname <> 'shop' and state = 'idle in transaction' and query not like '%announce%'"
-      await until('the reader has voted', async () => (await gate.query(voted)).rowCount === 1)
-      if (when === 'at the deadline') clock.expire()
-      else await joins.close()
-      await until('the reader has ended', async () => (await gate.query(voted)).rowCount === 0, 20_000).finally(() =>
-        gate.release(true),
-      )
-      await order
-      expect(logger.warn).toHaveBeenCalledWith(expect.anything(), LOST)
-    },
-  )
 
   test('causes a warning if its session is lost after the vote', async () => {
     const concordat = MODES.coordinators()

@@ -28,6 +28,8 @@ export class FakeFleet {
   readonly nodes: FakeCoordinator[] = []
   readonly committed = new Set<Txid>()
   leader: NodeId | undefined
+  /** Their names, if the fleet answers which databases it knows. */
+  databases: readonly string[] | undefined
   /** How the leader answers. */
   answer: Answer = (request) => {
     this.committed.add(request.txid)
@@ -122,6 +124,9 @@ export class FakeCoordinator {
 
   #take(connection: Connection, message: Message): void {
     this.received.push(message)
+    const { databases } = this.#fleet
+    if (message.kind === 'admin' && message.method === 'databases' && databases !== undefined)
+      connection.send({ kind: 'adminResult', requestId: message.requestId, json: JSON.stringify(databases) })
     if (message.kind !== 'commit' && message.kind !== 'abort' && message.kind !== 'inquire') return
     const answer =
       this.#fleet.leader === this.nodeId

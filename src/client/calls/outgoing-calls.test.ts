@@ -243,9 +243,9 @@ describe('tx.fetch', () => {
       },
     ],
     [
-      'a call that failed',
+      'a call that failed after a call below it had prepared',
       () => {
-        answer = (request, response) => report(request, response, { status: 500, state: 'failed', used: 0 })
+        answer = (request, response) => report(request, response, { status: 500, state: 'failed' })
       },
     ],
   ]

@@ -25,6 +25,7 @@ let number = 0
 
 beforeEach(async () => {
   fleet = await FakeFleet.start(1)
+  fleet.databases = ['stock']
   stock = new MemoryResource('stock')
   transactions = []
   joins = await joining(options())

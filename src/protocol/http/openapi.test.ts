@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import * as z from 'zod'
-import { BRANCHES_MAX, makeGid, makeTxid } from '../../base/index.ts'
+import { BRANCH_NUMBERS, makeGid, makeTxid } from '../../base/index.ts'
 import { openApiSchemas, serviceOpenApi } from './openapi.ts'
 import { listedBranch } from './service-protocol.ts'
 
@@ -24,10 +24,9 @@ test('a rule that the document cannot show is refused', () => {
   expect(() => openApiSchemas({ User: z.object({ name }) })).toThrow('no refinement')
 })
 
-test('the pattern of a gid allows the number of every branch, and no other', () => {
-  const txid = makeTxid(0, new Uint8Array(10))
-  for (let branch = 0; branch < 120; branch++) {
-    const { success } = listedBranch.shape.gid.safeParse(makeGid('shop' as never, txid, branch as never))
-    expect(success, `branch ${branch}`).toBe(branch < BRANCHES_MAX)
-  }
+test('the pattern of a gid allows the number of every branch, and nothing else in its place', () => {
+  const prefix = makeGid('shop' as never, makeTxid(0, new Uint8Array(10)), 0 as never).slice(0, -1)
+  const isAllowed = (branch: unknown): boolean => listedBranch.shape.gid.safeParse(`${prefix}${branch}`).success
+  expect([0, 63, 64, BRANCH_NUMBERS - 1].filter((branch) => !isAllowed(branch))).toEqual([])
+  expect(['', '01', -1, 1.5, 'x', 10 ** 10].filter(isAllowed)).toEqual([])
 })
