@@ -159,7 +159,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   /** Whether two participants are at work. */
   hasParallelWork(): boolean {
     const busy = this.branches.filter((branch) => hasSession(branch) && branch.objection() === 'running')
-    return busy.length + (this.#calls?.awaited.length ?? 0) > 1
+    return busy.length + (this.#calls?.openCount ?? 0) > 1
   }
 
   /** The calls to services that join the transaction; undefined when there were none. */
@@ -277,22 +277,17 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     return this.branches.some((branch) => hasSession(branch) && branch.isBusy)
   }
 
-  /** Whether a called service has not answered yet, so it may be waiting for a lock. */
-  get mayWaitElsewhere(): boolean {
-    return (this.#calls?.awaited.length ?? 0) > 0
-  }
-
   /**
-   * Aborts the transaction as the victim of a deadlock, if the reported statement or call still waits.
+   * Aborts the transaction as the victim of a deadlock, if the reported statement still waits.
    *
    * @returns whether it aborts
    */
   abortAsVictim({ branch, statement, cycle }: DeadlockVictim): boolean {
     if (!this.isOpen) return false
     const waiting = [...this.working()].find(({ branchId, underWay }) => branchId === branch && underWay === statement)
-    if (waiting === undefined && this.#calls?.awaited.includes(branch) !== true) return false
+    if (waiting === undefined) return false
     const what = `it was the youngest in a distributed deadlock (${cycle})`
-    this.interrupt(this.abortedError('deadlock', what, true, undefined, waiting?.participant))
+    this.interrupt(this.abortedError('deadlock', what, true, undefined, waiting.participant))
     return true
   }
 

@@ -39,7 +39,7 @@ function watchOver(running: Map<Txid, ActiveTransaction>) {
 
 class Work {
   isDying = false
-  mayWaitElsewhere = false
+  ageMs = 1_000
   closed = 0
   readonly #closing = {
     closeAtEnd: () => {
@@ -142,27 +142,4 @@ test('a verdict is carried out and told at once; one about another statement doe
   expect(told.at(-1)).toMatchObject([{ txid: work.txid, isDying: true, branches: [{ statement: 1 }] }])
   expect(told).toHaveLength(2)
   expect(work.closed).toBe(1)
-})
-
-test('a transaction whose session keeps others waiting is reported when it is asked for, if a service may wait in that transaction', () => {
-  const work = new Work(TXIDS[0]!, 'north')
-  const { watch, told, sweep } = watchOver(begin(work))
-  watch.start()
-  const [own, foreign] = ['7', '8'].map((session) => ({ participant: 'north', session }))
-  watch.blocking([own!])
-  work.mayWaitElsewhere = true
-  watch.blocking([foreign!, { participant: 'south', session: '7' }])
-  expect(told).toEqual([])
-  watch.blocking([foreign!, own!])
-  const branches = [{ branch: 0, participant: 'north', session: '7', statement: 0 }]
-  const whole = [{ txid: work.txid, isDying: false, branches }]
-  expect(told).toEqual([whole])
-  sweep()
-  expect(told).toEqual([whole, whole])
-  // No coordinator asks again.
-  for (let look = 0; look < 200; look++) sweep()
-  expect(told.at(-1)).toEqual([])
-  const count = told.length
-  sweep()
-  expect(told).toHaveLength(count)
 })

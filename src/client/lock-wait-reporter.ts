@@ -1,6 +1,5 @@
 import { type Clock, Sampler } from '../base/index.ts'
 import type {
-  BlockingSession,
   CoordinatorClient,
   DeadlockVictim,
   WaitingBranch,
@@ -10,9 +9,7 @@ import type {
 import { WAITS_MAX } from '../protocol/wire/index.ts'
 import type { ActiveTransaction } from './active-transaction.ts'
 
-/** A transaction that began in this process, or a joined call. Only the first can be aborted here. */
-export type WatchedTransaction = Pick<ActiveTransaction, 'txid' | 'isDying' | 'mayWaitElsewhere' | 'working'> &
-  Partial<Pick<ActiveTransaction, 'abortAsVictim' | 'ageMs'>>
+type WatchedTransaction = Pick<ActiveTransaction, 'txid' | 'isDying' | 'working' | 'abortAsVictim' | 'ageMs'>
 
 export interface LockWaitReporterParts {
   readonly coordinators: Pick<CoordinatorClient, 'waiting' | 'listen'>
@@ -25,11 +22,6 @@ export interface LockWaitReporterParts {
 const LOOK_MS = 100
 /** A statement that still runs after this many checks (200 to 300 ms) counts as waiting. In a young transaction it may be 100 ms sooner. */
 const LOOKS_UNTIL_WAITING = 3
-/**
- * How long, in ms, to keep reporting a transaction after a coordinator asked which one runs a session: a few polls of
- * databases that are slow to answer.
- */
-const ASKED_MS = 10_000
 /** Maximum branches in one report, and bytes of their names, so that it fits in a frame. */
 const BRANCHES_MAX = 10_000
 const NAMES_BYTES_MAX = 1024 * 1024
@@ -42,16 +34,13 @@ interface Seen {
 
 /**
  * Reports waiting transactions to the coordinators, with the sessions of all their branches in this process. Every transaction in a
- * deadlock waits, so these reports are enough to find it. With joined services, a transaction may wait in one process and hold locks in
- * another. So the coordinators also ask which transactions run the sessions that others wait for.
+ * deadlock waits, so these reports are enough to find it. A wait in a called service ends by its lock timeout instead.
  *
  * This costs nothing per statement, because a timer checks the running ones. It skips transactions that began since its last check.
  */
 export class LockWaitReporter extends Sampler implements WaitListener {
   readonly #parts: LockWaitReporterParts
   readonly #seen = new WeakMap<object, Seen>()
-  /** The time until which a transaction is reported although it may not wait. */
-  readonly #askedUntilMs = new WeakMap<WatchedTransaction, number>()
   /** Whether the last report named transactions, so that an empty one must follow. */
   #hasReported = false
 
@@ -69,18 +58,7 @@ export class LockWaitReporter extends Sampler implements WaitListener {
   condemned(victim: DeadlockVictim): void {
     const tx = [...this.#parts.running.values()].find(({ txid }) => txid === victim.txid)
     // Report at once: the coordinators end the victim's statements when they know that it aborts.
-    if (tx?.abortAsVictim?.(victim) === true) this.#report([...this.#waiting(false)])
-  }
-
-  blocking(sessions: readonly BlockingSession[]): void {
-    const keys = new Set(sessions.map(({ participant, session }) => `${participant} ${session}`))
-    const owners = [...this.#parts.running.values()].filter(
-      (tx) =>
-        tx.mayWaitElsewhere &&
-        [...tx.working()].some(({ participant, server = participant, session }) => keys.has(`${server} ${session}`)),
-    )
-    for (const tx of owners) this.#askedUntilMs.set(tx, this.#parts.clock.monotonicMs() + ASKED_MS)
-    if (owners.length > 0) this.#report([...this.#waiting(false)])
+    if (tx?.abortAsVictim(victim) === true) this.#report([...this.#waiting(false)])
   }
 
   sample(): void {
@@ -100,22 +78,17 @@ export class LockWaitReporter extends Sampler implements WaitListener {
     let branchCount = 0
     let bytes = 0
     for (const tx of this.#parts.running.values()) {
-      const { ageMs = Number.POSITIVE_INFINITY } = tx
-      if (ageMs < LOOK_MS && !this.#isAsked(tx)) continue
+      const { ageMs } = tx
+      if (ageMs < LOOK_MS) continue
       // The check that was skipped counts too.
       const branches = this.#branchesOf(tx, isCheck, ageMs < 2 * LOOK_MS ? 2 : 1)
-      if (!branches.some(({ statement }) => statement > 0) && !this.#isAsked(tx)) continue
+      if (!branches.some(({ statement }) => statement > 0)) continue
       transactions += 1
       branchCount += branches.length
       for (const { participant, session } of branches) bytes += Buffer.byteLength(participant) + session.length
       if (transactions > WAITS_MAX || branchCount > BRANCHES_MAX || bytes > NAMES_BYTES_MAX) return
       yield { txid: tx.txid, isDying: tx.isDying, branches }
     }
-  }
-
-  #isAsked(tx: WatchedTransaction): boolean {
-    const untilMs = this.#askedUntilMs.get(tx)
-    return untilMs !== undefined && tx.mayWaitElsewhere && this.#parts.clock.monotonicMs() < untilMs
   }
 
   /** @param firstLooks the count for a statement that no check has seen yet */

@@ -30,7 +30,6 @@ export {
   resourceOfJoined,
 } from './joined-name.ts'
 export type {
-  BlockingSession,
   DeadlockVictim,
   TransactionWait,
   WaitingBranch,

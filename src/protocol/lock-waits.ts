@@ -53,6 +53,4 @@ export interface DeadlockVictim extends Pick<WaitingTransaction, 'txid'> {
 export interface WaitListener {
   /** This transaction must abort. */
   condemned(verdict: DeadlockVictim): void
-  /** The coordinators ask for the transactions of these sessions. */
-  blocking(sessions: readonly BlockingSession[]): void
 }

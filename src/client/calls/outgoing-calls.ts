@@ -155,9 +155,9 @@ export class OutgoingCalls {
     return this.#hasUnreportedCall
   }
 
-  /** The branch numbers of calls that have not answered yet. */
-  get awaited(): readonly BranchId[] {
-    return [...this.#open.values()].flatMap(({ numbers }) => numbers)
+  /** The number of calls that have not been answered yet. */
+  get openCount(): number {
+    return this.#open.size
   }
 
   /** Whether a ticket or a report belongs to one of these calls. Those of a joined call's own caller can have the same numbers. */

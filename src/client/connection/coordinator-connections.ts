@@ -278,8 +278,6 @@ export class CoordinatorConnections {
       this.#events.onOrder(message, connection)
     } else if (message.kind === 'deadlock') {
       this.#events.waits.condemned(message)
-    } else if (message.kind === 'blocking') {
-      this.#events.waits.blocking(message.sessions)
     } else if (message.kind === 'unconfigured') {
       this.#unconfigured.warnAbout(message.databases, message.configured)
     } else if (message.kind === 'leader') {

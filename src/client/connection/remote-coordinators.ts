@@ -72,10 +72,7 @@ export class RemoteCoordinators implements CoordinatorClient {
       onReply: (message, connection) => this.#requests.onReply(message, connection),
       onOrder,
       onDenied: (error) => this.#denied(error),
-      waits: {
-        condemned: (victim) => this.#waits?.condemned(victim),
-        blocking: (sessions) => this.#waits?.blocking(sessions),
-      },
+      waits: { condemned: (victim) => this.#waits?.condemned(victim) },
     })
     this.#requests = new RequestTable({
       clock,
@@ -135,7 +132,7 @@ export class RemoteCoordinators implements CoordinatorClient {
     this.#acks.add(txid, branches)
   }
 
-  /** Connects, because the coordinators may ask which transaction of this process blocks another process. */
+  /** Connects, so that the first report of a wait finds a leader. */
   listen(listener: WaitListener): void {
     this.#waits = listener
     this.connect()

@@ -3,7 +3,7 @@ import { TXIDS } from '../../../lab/support/base/txids.ts'
 import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
 import { cyclesOf, parseBranchId, silentLogger, type Txid } from '../../base/index.ts'
 import type { LockWait } from '../../databases/sql/index.ts'
-import type { BlockingSession, DeadlockVictim, WaitingTransaction } from '../../protocol/index.ts'
+import type { DeadlockVictim, WaitingTransaction } from '../../protocol/index.ts'
 import { edgesOf, type StatementEdge } from './edges.ts'
 import { DeadlockDetector } from './index.ts'
 
@@ -226,88 +226,25 @@ describe('the detector', () => {
     }
     expect(verdicts.map(({ txid }) => txid)).toEqual([YOUNG])
   })
-})
 
-describe('a transaction that services have joined', () => {
-  /**
-   * The older transaction holds a row in the north and waits in the south, the younger one the reverse. Each has
-   * sessions in two services.
-   */
-  const parts = [
-    [part(OLD, 'north', '1', 0), part(YOUNG, 'north', '3', 2)],
-    [part(OLD, 'south', '2', 2), part(YOUNG, 'south', '4', 0)],
-  ] as const
-  let asked: (readonly BlockingSession[])[]
-  let hasJoinedServices: boolean
+  test('finds a cycle in one server if transactions have several sessions there, as with tenants', async () => {
+    north.waits = [
+      { session: '3', wait: 'a', blockers: ['1'] },
+      { session: '2', wait: 'b', blockers: ['4'] },
+    ]
+    const inNorth = BOTH.map((each) => ({
+      ...each,
+      branches: each.branches.map((branch) => ({ ...branch, participant: 'north' })),
+    }))
+    await pass(8, inNorth)
+    expect(verdicts.map(({ txid }) => txid)).toEqual([YOUNG])
+  })
 
-  beforeEach(() => {
-    asked = []
-    hasJoinedServices = true
-    const owners = {
-      get hasJoinedServices() {
-        return hasJoinedServices
-      },
-      ask: (sessions: readonly BlockingSession[]) => void asked.push(sessions),
-    }
-    detector = new DeadlockDetector({ resources: [north, south], clock, logger: silentLogger, owners })
+  test('asks an application that has reconnected over its new connection', async () => {
     close()
-  })
-
-  function part(txid: Txid, participant: string, session: string, statement: number): WaitingTransaction {
-    return { txid, isDying: false, branches: [{ branch: parseBranchId(0), participant, session, statement }] }
-  }
-
-  /** Two services report their waits every tenth of a second. */
-  async function say(tenths: number, said: readonly (readonly WaitingTransaction[])[]): Promise<void> {
-    for (let tenth = 0; tenth < tenths; tenth++) {
-      for (const [index, source] of services.entries()) detector.waiting(source, said[index] ?? [])
-      await clock.advance(100)
-    }
-  }
-  const services = [0, 1].map(() => ({ abortVictim: (verdict: DeadlockVictim) => verdicts.push(verdict) > 0 }))
-
-  test('finds a cycle by asking the processes that have the sessions which others wait for', async () => {
-    const waits = parts.map((each) => each.filter(({ branches }) => branches[0]!.statement > 0))
-    await say(8, waits)
-    expect(verdicts).toEqual([])
-    expect(asked[0]).toEqual([
-      { participant: 'north', session: '1' },
-      { participant: 'south', session: '4' },
-    ])
-    const count = asked.length
-    await say(8, parts)
-    expect(new Set(verdicts.map(({ txid }) => txid))).toEqual(new Set([YOUNG]))
-    expect(detector.status).toEqual({ found: 1, waiting: 2 })
-    // Their transactions are known now.
-    expect(asked).toHaveLength(count)
-  })
-
-  test('is in none while one of its services has not repeated what it said', async () => {
-    detector.waiting(services[1]!, parts[1])
-    for (let tenth = 0; tenth < 8; tenth++) {
-      detector.waiting(services[0]!, parts[0])
-      await clock.advance(100)
-    }
-    expect(verdicts).toEqual([])
-  })
-
-  test.each([true, false])(
-    'may have several sessions on one server, as with tenants (joined: %s)',
-    async (isJoined) => {
-      north.waits = [
-        { session: '3', wait: 'a', blockers: ['1'] },
-        { session: '2', wait: 'b', blockers: ['4'] },
-      ]
-      const inNorth = [parts[0], [part(OLD, 'north', '2', 2), part(YOUNG, 'north', '4', 0)]]
-      hasJoinedServices = isJoined
-      await say(8, inNorth)
-      expect(detector.status.found).toBe(1)
-    },
-  )
-
-  test('has only those statements ended of which their own process says that it dies', async () => {
-    await say(8, [[{ ...parts[0][1], isDying: true }], [part(YOUNG, 'south', '2', 2)]])
-    expect([north.cancelled, south.cancelled]).toEqual([['3'], []])
+    detector.waiting({ abortVictim: () => false }, BOTH)
+    await pass(8)
+    expect(verdicts.map(({ txid }) => txid)).toEqual([YOUNG])
   })
 })
 

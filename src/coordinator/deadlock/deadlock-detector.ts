@@ -1,7 +1,6 @@
 import { type Cycle, cyclesOf, describeCycle, type Timer, type Txid } from '../../base/index.ts'
-import type { BlockingSession, TransactionWait, WaitingTransaction } from '../../protocol/index.ts'
-import { WAITS_MAX } from '../../protocol/wire/index.ts'
-import { edgesOf, type StatementEdge, unownedBlockers, type WaitSnapshot } from './edges.ts'
+import type { TransactionWait, WaitingTransaction } from '../../protocol/index.ts'
+import { edgesOf, type StatementEdge, type WaitSnapshot } from './edges.ts'
 import { LockWaitClient, type LockWaitClientParts } from './lock-wait-client.ts'
 import { type ReportedTransaction, WaitRegistry, type WaitSource } from './wait-registry.ts'
 
@@ -11,22 +10,6 @@ export interface DeadlockStatus {
   readonly found: number
   /** The number of transactions that wait for a lock now, as applications report. */
   readonly waiting: number
-}
-
-/**
- * The processes that have sessions of transactions. If a service joined a transaction, the process in which the
- * transaction waits does not know all its sessions.
- */
-export interface SessionOwners {
-  /** Whether any service joins transactions. */
-  readonly hasJoinedServices: boolean
-  /** Asks these processes whose sessions these are. They answer with their next reports. */
-  ask(sessions: readonly BlockingSession[]): void
-}
-
-export interface DeadlockDetectorParts extends LockWaitClientParts {
-  /** Undefined when no services join. */
-  readonly owners?: SessionOwners
 }
 
 /**
@@ -61,15 +44,14 @@ const NOTHING: WaitSnapshot = { databases: new Map(), stores: new Map() }
  * Finds transactions that wait for each other in different participants, and asks the youngest to abort.
  *
  * It does nothing until applications report that transactions have waited for a while in at least two participants, or in one that
- * `missesCycles`. Then it asks those databases which session waits for which, and asks applications and joined services about unknown
- * sessions. A cycle counts as a deadlock when
+ * `missesCycles`. Then it asks those databases which session waits for which. A cycle counts as a deadlock when
  * 1. consecutive snapshots contain each of its waits, and
  * 2. after the last one, every transaction in it was reported again with the same statement.
  *
  * None of this is replicated, and it decides nothing: a transaction is aborted by its own application.
  */
 export class DeadlockDetector {
-  readonly #parts: DeadlockDetectorParts
+  readonly #parts: LockWaitClientParts
   readonly #lockWaits: LockWaitClient
   readonly #registry = new WaitRegistry()
   /** The victims, and when each was asked to abort. */
@@ -87,7 +69,7 @@ export class DeadlockDetector {
   #found = 0
   #isClosed = false
 
-  constructor(parts: DeadlockDetectorParts) {
+  constructor(parts: LockWaitClientParts) {
     this.#parts = parts
     this.#lockWaits = new LockWaitClient(parts)
   }
@@ -133,11 +115,7 @@ export class DeadlockDetector {
 
   async #takeSnapshot(): Promise<void> {
     const begunMs = this.#nowMs()
-    const byParticipant = sessionsToQuery(
-      this.#reported().values(),
-      this.#parts.owners?.hasJoinedServices === true,
-      this.#lockWaits,
-    )
+    const byParticipant = sessionsToQuery(this.#reported().values(), this.#lockWaits)
     const after = this.#suspects.report
     this.#isTakingSnapshot = true
     const databases = byParticipant === undefined ? undefined : await this.#lockWaits.ask(byParticipant)
@@ -149,25 +127,13 @@ export class DeadlockDetector {
     this.#cancelAborting()
     // If no database was asked, none needs a pause.
     if (databases === undefined) return
-    this.#askOwners(databases)
     this.#lastSnapshotMs = nowMs
     this.#pauseMs = Math.max(isIdle ? IDLE_SNAPSHOT_EVERY_MS : SNAPSHOT_EVERY_MS, PAUSE_FACTOR * (nowMs - begunMs))
   }
 
-  #askOwners(databases: WaitSnapshot['databases']): void {
-    const { owners } = this.#parts
-    if (owners?.hasJoinedServices !== true) return
-    const transactions = [...this.#reported().values()].map(({ transaction }) => transaction)
-    const unknown = unownedBlockers(transactions, databases)
-    if (unknown.length > 0) owners.ask(unknown.slice(0, WAITS_MAX))
-  }
-
-  /**
-   * Cancels the blocked statements of aborting transactions. It uses the reports of single processes, because each
-   * process reports its own aborting transactions and then closes their sessions.
-   */
+  /** Cancels the blocked statements of aborting transactions. */
   #cancelAborting(): void {
-    this.#lockWaits.cancelAborting(this.#registry.parts(this.#nowMs()), this.#seen.databases)
+    this.#lockWaits.cancelAborting(this.#reported().values(), this.#seen.databases)
   }
 
   /** @returns whether the snapshot contains no cycle and no aborting transaction */
@@ -214,8 +180,7 @@ export class DeadlockDetector {
     const { branch, statement } = edges.find(({ waiter }) => waiter === victim)!
     const description = describeCycle(cycle)
     const verdict = { txid: victim, branch, statement, cycle: description }
-    const notified = reported.get(victim)!.sources.filter((source) => source.abortVictim(verdict))
-    if (notified.length === 0) return
+    if (!reported.get(victim)!.source.abortVictim(verdict)) return
     this.#found += 1
     this.#victims.set(victim, this.#nowMs())
     this.#parts.logger.info({ txid: victim, cycle: description }, 'a distributed deadlock was found')
@@ -237,17 +202,14 @@ function isWaiting({ transaction }: ReportedTransaction): boolean {
 /**
  * Each participant with the sessions to ask for; undefined when there can't be a deadlock that no database finds by
  * itself.
- * @param hasJoinedServices whether a transaction may have several sessions in one database, through services that
- * joined
  */
 function sessionsToQuery(
   reported: Iterable<ReportedTransaction>,
-  hasJoinedServices: boolean,
   databases: LockWaitClient,
 ): ReadonlyMap<string, readonly string[]> | undefined {
   const byParticipant = new Map<string, string[]>()
   let isAnyAborting = false
-  let hasSeveralSessions = hasJoinedServices
+  let hasSeveralSessions = false
   let waits = 0
   for (const { transaction } of reported) {
     isAnyAborting ||= transaction.isDying

@@ -1,6 +1,6 @@
 import type { BranchId, Txid, WaitEdge } from '../../base/index.ts'
 import type { LockWait } from '../../databases/sql/index.ts'
-import type { BlockingSession, TransactionWait, WaitingTransaction } from '../../protocol/index.ts'
+import type { TransactionWait, WaitingTransaction } from '../../protocol/index.ts'
 
 /** All waits at one time. */
 export interface WaitSnapshot {
@@ -83,19 +83,6 @@ function* edgesAt(
       yield { waiter, blocker, participant, branch, statement, key, isIndirect: !direct.has(blocker) }
     }
   }
-}
-
-/** Sessions that other sessions wait for, and whose transactions were not reported. */
-export function unownedBlockers(
-  transactions: Iterable<WaitingTransaction>,
-  databases: WaitSnapshot['databases'],
-): readonly BlockingSession[] {
-  const known = [...transactions].flatMap(({ branches }) => branches)
-  return [...databases].flatMap(([participant, waits]) => {
-    const blockers = new Set(waits.flatMap((wait) => wait.blockers))
-    for (const branch of known) if (branch.participant === participant) blockers.delete(branch.session)
-    return [...blockers].map((session) => ({ participant, session }))
-  })
 }
 
 /** The transactions that a wait is for, directly or through sessions without a reported transaction. */

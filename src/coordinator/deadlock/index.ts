@@ -1,3 +1,3 @@
 /** Detects deadlocks that span several databases or stores. */
-export { DeadlockDetector, type DeadlockStatus, type SessionOwners } from './deadlock-detector.ts'
+export { DeadlockDetector, type DeadlockStatus } from './deadlock-detector.ts'
 export type { WaitSource } from './wait-registry.ts'

@@ -8,12 +8,11 @@ export interface WaitSource {
   abortVictim(verdict: DeadlockVictim): boolean
 }
 
-/** A waiting transaction, or a part of it, and the processes that reported it. */
+/** A waiting transaction, and the application that reported it. */
 export interface ReportedTransaction {
   readonly transaction: WaitingTransaction
-  /** More than one when services have joined the transaction. */
-  readonly sources: readonly WaitSource[]
-  /** The number of the report; later reports have greater ones. Of several reports it is the earliest. */
+  readonly source: WaitSource
+  /** The number of the report; later reports have greater ones. */
   readonly report: number
 }
 
@@ -57,24 +56,13 @@ export class WaitRegistry {
     this.#stores.delete(source)
   }
 
-  /** Every transaction, or part of one, as one process has reported it. */
-  parts(nowMs: number): readonly ReportedTransaction[] {
+  /** Every reported transaction. Of an application that has reconnected, the later report counts. */
+  transactions(nowMs: number): ReadonlyMap<Txid, ReportedTransaction> {
     forgetStale(this.#waiting, nowMs)
     const all = [...this.#waiting].flatMap(([source, { items, report }]) =>
-      items.map((transaction) => ({ transaction, sources: [source], report })),
+      items.map((transaction) => [transaction.txid, { transaction, source, report }] as const),
     )
-    return all.slice(0, TRANSACTIONS_MAX)
-  }
-
-  /** Every reported transaction, with its sessions in all processes. */
-  transactions(nowMs: number): ReadonlyMap<Txid, ReportedTransaction> {
-    const all = new Map<Txid, ReportedTransaction>()
-    for (const part of this.parts(nowMs)) {
-      const { txid } = part.transaction
-      const others = all.get(txid)
-      all.set(txid, others === undefined ? part : merge(others, part))
-    }
-    return all
+    return new Map(all.slice(0, TRANSACTIONS_MAX))
   }
 
   /** The waits in each key-value store that has reported since report number `after`. */
@@ -82,19 +70,6 @@ export class WaitRegistry {
     forgetStale(this.#stores, nowMs)
     const fresh = [...this.#stores.values()].filter(({ report }) => report > after)
     return new Map(fresh.map(({ name, items }) => [name, items.slice(0, WAITS_MAX)]))
-  }
-}
-
-function merge(one: ReportedTransaction, other: ReportedTransaction): ReportedTransaction {
-  const { txid, isDying, branches } = one.transaction
-  return {
-    transaction: {
-      txid,
-      isDying: isDying || other.transaction.isDying,
-      branches: [...branches, ...other.transaction.branches],
-    },
-    sources: [...one.sources, ...other.sources],
-    report: Math.min(one.report, other.report),
   }
 }
 

@@ -233,13 +233,12 @@ test('a slow instance gets no more messages beyond a limit', () => {
   } as unknown as Connection
   const coordinator = {} as Coordinator
   const registry = { voted() {}, acknowledged() {} }
-  const deadlocks = { waiting() {}, lockWaits() {}, leave() {} }
+  const deadlocks = { lockWaits() {}, leave() {} }
   const session = new ParticipantSession(connection, {
     coordinator,
     resolver: { asked() {} },
     registry,
     deadlocks,
-    applications: { abortVictim: () => false },
     hint: () => undefined,
     onEnd() {},
   })

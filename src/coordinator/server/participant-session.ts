@@ -1,9 +1,9 @@
 import type { BranchId, Txid } from '../../base/index.ts'
-import type { BranchRecord, DeadlockVictim, Reply } from '../../protocol/index.ts'
+import type { BranchRecord, Reply } from '../../protocol/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
 import type { Connection, Hello, Message } from '../../protocol/wire/index.ts'
 import type { Coordinator, ParticipantMessage } from '../commit/index.ts'
-import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
+import type { DeadlockDetector } from '../deadlock/index.ts'
 import type { HeldBranches, ParticipantRegistry } from '../participants/index.ts'
 import type { Resolver } from '../resolver/index.ts'
 import { type LeaderHintOf, ServerSession } from './server-session.ts'
@@ -15,15 +15,13 @@ export interface ParticipantServices {
   readonly coordinator: Pick<Coordinator, 'vote' | 'ack' | 'inquire' | 'awaited' | 'heuristic'>
   readonly resolver: Pick<Resolver, 'asked'>
   readonly registry: Pick<ParticipantRegistry, 'voted' | 'acknowledged'>
-  readonly deadlocks: Pick<DeadlockDetector, 'waiting' | 'lockWaits' | 'leave'>
-  /** The applications that began the transactions that a service joined. */
-  readonly applications: Pick<WaitSource, 'abortVictim'>
+  readonly deadlocks: Pick<DeadlockDetector, 'lockWaits' | 'leave'>
   readonly hint: LeaderHintOf
   readonly onEnd: (session: ParticipantSession, reason: Error) => void
 }
 
 /** One connection of a participant's instance: sends PREPARE and decisions, receives votes, ACKs and INQUIREs. */
-export class ParticipantSession extends ServerSession implements WaitSource {
+export class ParticipantSession extends ServerSession {
   /** The participant's name, which all its instances share. */
   readonly name: string
   readonly #services: ParticipantServices
@@ -60,14 +58,6 @@ export class ParticipantSession extends ServerSession implements WaitSource {
     return this.#inDoubtReply.promise
   }
 
-  /**
-   * Forwards to the application that began the transaction, because a joined service can't abort its caller's
-   * transaction.
-   */
-  abortVictim(verdict: DeadlockVictim): boolean {
-    return this.#services.applications.abortVictim(verdict)
-  }
-
   #receive(message: Message): void {
     const { coordinator, registry } = this.#services
     switch (message.kind) {
@@ -88,7 +78,8 @@ export class ParticipantSession extends ServerSession implements WaitSource {
         registry.acknowledged(message.txid, [message.branch])
         return coordinator.heuristic(message.txid, message.branch, message.found)
       case 'waiting':
-        return this.#services.deadlocks.waiting(this, message.transactions)
+        // From a joining service of 0.5.0. Its deadlocks end at the deadline.
+        return
       case 'inDoubt':
         return this.#answered(message)
       case 'lockWaits':

@@ -1,5 +1,5 @@
 import type { NodeId, Txid } from '../../base/index.ts'
-import type { BlockingSession, Reply } from '../../protocol/index.ts'
+import type { Reply } from '../../protocol/index.ts'
 import type { Connection, LeaderHint, Message, RequestId } from '../../protocol/wire/index.ts'
 
 /** Maps a leader's node id to the address at which it accepts connections. */
@@ -18,11 +18,6 @@ export abstract class ServerSession {
   /** Notifies the other side of the current leader. */
   announce(leader: LeaderHint | undefined): void {
     this.answer({ kind: 'leader', leader })
-  }
-
-  /** Asks whether these database sessions belong to one of its transactions. */
-  askWhose(sessions: readonly BlockingSession[]): void {
-    this.connection.send({ kind: 'blocking', sessions })
   }
 
   close(reason: string): void {

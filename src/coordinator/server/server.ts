@@ -62,7 +62,6 @@ import { ClientSession } from './client-session.ts'
 import { openLog } from './open-log.ts'
 import { ParticipantSession } from './participant-session.ts'
 import { type ChosenSeams, chooseSeams, drawSeed, type ServerSeams } from './seams.ts'
-import { ConnectedOwners } from './session-owners.ts'
 import { tenantServersOf } from './tenant-servers.ts'
 
 /** How long a stopping server waits for pending decisions. */
@@ -108,7 +107,6 @@ export class CoordinatorServer {
   readonly #services: readonly OpenedService[]
   readonly #configured: ConfiguredParticipants
   readonly #sessions = new Set<ClientSession | ParticipantSession>()
-  readonly #owners = new ConnectedOwners(this.#sessions)
   readonly #recent: RecentDecisions | undefined
   readonly #activity: ActivityRecorder | undefined
   readonly #startedMs: number
@@ -181,7 +179,7 @@ export class CoordinatorServer {
       options: { scanMs: config.resolver.scanMs, graceMs: config.resolver.graceMs },
       logger,
     })
-    this.#deadlocks = new DeadlockDetector({ resources, clock, logger, owners: this.#owners })
+    this.#deadlocks = new DeadlockDetector({ resources, clock, logger })
     this.#checks = new ResourceChecks({ resources, clock, logger })
     this.#reachability = new Reachability({
       clock,
@@ -436,7 +434,6 @@ export class CoordinatorServer {
       resolver: this.#resolver,
       registry: this.#participants,
       deadlocks: this.#deadlocks,
-      applications: this.#owners,
       hint: (leader) => this.#hint(leader),
       onEnd: (ended, reason) => {
         this.#sessions.delete(ended)

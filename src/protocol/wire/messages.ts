@@ -251,10 +251,7 @@ export type ServerMessage =
       /** A human-readable description of the deadlock. */
       readonly cycle: string
     }
-  /**
-   * No client has reported these sessions. A client that owns one of them reports its transaction with `waiting`, even
-   * if it does not wait.
-   */
+  /** Only coordinators of 0.5.0 send it, to ask whose sessions these are. Clients ignore it. */
   | { readonly kind: 'blocking'; readonly sessions: readonly BlockingSession[] }
   /**
    * A commit named databases that are missing in this coordinator's configuration, so it cannot end branches that a
