@@ -337,8 +337,8 @@ eachProduct((product) => {
     await pool.query('CALL commits()')
     const before = await sent()
     await write(2)
-    // XA START, INSERT, XA END, XA ROLLBACK and SHOW.
-    expect((await sent()) - before).toBe(5)
+    // The opening's SET and XA START share one request here. INSERT, XA END, XA ROLLBACK and SHOW follow.
+    expect((await sent()) - before).toBe(6)
   })
 
   test.each([

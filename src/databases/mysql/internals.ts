@@ -2,13 +2,13 @@
 import { EventEmitter } from 'node:events'
 import { PassThrough } from 'node:stream'
 import {
+  DriverMissingError,
   detached,
   intercept,
   interceptClass,
   keepContext,
   type Method,
   refuse,
-  warnOfMissingMember,
 } from '../sql/index.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 
@@ -24,7 +24,10 @@ export function watchCommands(
   connection: object,
   added: (connection: CoreConnectionShape, command: Command, add: () => unknown) => unknown,
 ): void {
-  if (!('addCommand' in connection)) warnOfMissingMember('mysql2', 'writes through other connections')
+  if (!('addCommand' in connection))
+    throw new DriverMissingError(
+      'with this version of mysql2, a write could bypass its transaction; use a tested version',
+    )
   interceptClass<CoreConnectionShape>(connection, 'addCommand', ([command], add, self) =>
     added(self, command as Command, add),
   )
@@ -79,8 +82,11 @@ export function isInPool(connection: object): boolean {
 /** Makes a command call `typeCast` in the present async context. `execute` handles each packet of its answer. */
 export function parseInCallerContext(command: unknown): void {
   if (!isQueryObject(command)) return
-  if ('execute' in command) keepContext(command, ['execute'])
-  else warnOfMissingMember('mysql2', 'the queries of a type parser')
+  if (!('execute' in command))
+    throw refuse(
+      'with this version of mysql2, the queries of a type parser would bypass the transaction; use a tested version',
+    )
+  keepContext(command, ['execute'])
 }
 
 /** Whether the application passes the result of `createQuery` instead of SQL. */

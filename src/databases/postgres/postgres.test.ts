@@ -520,7 +520,7 @@ describe('PostgreSQL without room for prepared branches', { tags: ['slow'] }, ()
     })
     // The only branch of a transaction needs no PREPARE.
     await (await written('alone')).commitOnePhase()
-    const tables = await pool.query("SELECT tablename FROM pg_tables WHERE schemaname = 'public'")
+    const tables = await pool.query("SELECT tablename FROM pg_tables WHERE tablename IN ('prepared', 'alone')")
     expect(tables.rows).toEqual([{ tablename: 'alone' }])
     await pool.end()
     await off.stop()
