@@ -1,9 +1,11 @@
 // A caller's recovery treats a service as a remote database.
+import { setTimeout } from 'node:timers/promises'
 import { afterAll, describe, expect, test } from 'vitest'
 import { silentLogger } from '../../src/base/index.ts'
-import type { Concordat } from '../../src/client/index.ts'
+import { type Concordat, service } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { connect, eachDialect, isPostgres, Servers } from '../deciding-database/deployment.support.ts'
+import { serve } from '../joining/joining.support.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { book, call, callerOf, databaseFor, idsIn, type Replicated, startService, without } from './shop.support.ts'
 
@@ -126,6 +128,12 @@ eachDialect()('recovery of a service, with %s', (driver) => {
 })
 
 describe('recovery of services', { tags: ['slow'] }, () => {
+  /** @returns opens a new database for one more replica */
+  async function shard(name: string) {
+    const url = await databaseFor(servers, 'pg')
+    return Object.assign(() => connect('pg', url, name).resource, { database: connect('pg', url, 'look') })
+  }
+
   test('an unreachable service is reported, and delays neither the recovery of another nor its calls', async () => {
     const [stock, payments] = [
       await startService(servers, 'pg', 'stock'),
@@ -147,15 +155,64 @@ describe('recovery of services', { tags: ['slow'] }, () => {
   test('a replica with a list recovers the calls of one with a single decideIn, and the reverse', async () => {
     const stock = await startService(servers, 'pg', 'stock')
     const replica = await callerOf(servers, 'pg', [stock])
-    const url = await databaseFor(servers, 'pg')
-    const as = (isList: boolean): Concordat => {
-      const { resource } = connect('pg', url, 'east')
-      return replica({ decideIn: isList ? [resource] : resource }).concordat
-    }
+    const east = await shard('east')
+    const as = (isList: boolean): Concordat => replica({ decideIn: isList ? [east()] : east() }).concordat
     for (const id of [0, 1]) {
       await leaveCommitted(as(id === 1), stock, (tx) => call(tx, stock, book(id)))
       expect(await as(id === 0).resolve()).toMatchObject({ committed: 1 })
     }
+  })
+
+  test('P7: a replica with a shorter list recovers the calls that a longer one has decided', async () => {
+    const stock = await startService(servers, 'pg', 'stock')
+    const replica = await callerOf(servers, 'pg', [stock])
+    const [east, west] = [await shard('east'), await shard('west')]
+    await leaveCommitted(replica({ decideIn: [west(), east()] }).concordat, stock, (tx) => call(tx, stock, book(1)))
+    const { concordat } = replica({ decideIn: east(), resources: [west(), stock.listed] })
+    expect(await concordat.resolve()).toMatchObject({ committed: 1, problems: [] })
+  })
+
+  test('P1: a shard that is a copy of the former deciding database does not answer for its calls', async () => {
+    const stock = await startService(servers, 'pg', 'stock')
+    const replica = await callerOf(servers, 'pg', [stock])
+    const [east, west] = [await shard('east'), await shard('west')]
+    await replica({ decideIn: west() }).concordat.transaction((tx) => call(tx, stock, book(1)))
+    await leaveCommitted(replica({ decideIn: east() }).concordat, stock, (tx) => call(tx, stock, book(2)))
+    const [original] = await east.database.query('SELECT id FROM concordat_decision_meta')
+    await west.database.query(`UPDATE concordat_decision_meta SET id = '${original!.id}'`)
+    expect(await replica({ decideIn: [east(), west()] }).concordat.resolve()).toMatchObject({ committed: 1 })
+  })
+
+  test('P7: a commit row stays while a service lists a stray of its transaction', async () => {
+    const stock = await startService(servers, 'pg', 'stock')
+    const { concordat, orders } = (await callerOf(servers, 'pg', [stock]))({ keepMs: 1_000 })
+    stock.proxy = (path, forward) =>
+      path === '/' ? forward().then(() => Promise.reject()) : without('abort')(path, forward)
+    await concordat.transaction(async (tx) => {
+      await orders.book(1)
+      await call(tx, stock, book(1), { optional: true }).catch(() => {})
+    })
+    await concordat.transaction((tx) => call(tx, stock, book(2), { optional: true }).catch(() => orders.book(2)))
+    await setTimeout(1_100)
+    for (const _ of [1, 2]) await concordat.resolve()
+    stock.proxy = undefined
+    await expect.poll(() => concordat.resolve().then(() => stock.prepared())).toEqual([])
+  })
+
+  test('a service with its own commit logic is still recovered with a list, but can no longer be enlisted', async () => {
+    const clusters: unknown[] = []
+    const url = await serve((request, response) => {
+      clusters.push(new URL(request.url!, 'http://service').searchParams.get('cluster'))
+      response.writeHead(200, { 'content-type': 'application/json' }).end('{"participant":"own","branches":[]}')
+    })
+    const listed = service('own', { url })
+    const { concordat } = (await callerOf(servers, 'pg', [{ listed }]))({ decideIn: [(await shard('east'))()] })
+    expect(await failure(concordat.transaction((tx) => tx.enlist(listed)))).toMatchObject({
+      retryable: false,
+      message: expect.stringContaining('list in decideIn'),
+    })
+    await concordat.resolve()
+    expect(new Set(clusters)).toEqual(new Set(['decide-in']))
   })
 
   test('a service reports a branch that has waited too long', async () => {

@@ -3,6 +3,7 @@ import type { KeyValueStore } from '../../databases/kv/index.ts'
 import { type AnyResource, type BranchIdentity, detached, ResourceUnavailableError } from '../../databases/sql/index.ts'
 import type { Callers } from '../../protocol/index.ts'
 import type { Service } from '../calls/service.ts'
+import { DECIDING_CLUSTER } from '../deciding-database/clusters.ts'
 import { TransactionEndedError, UnsupportedTransactionError, unlistedService } from '../errors.ts'
 import type { TransactionLifecycle } from '../transaction-lifecycle.ts'
 import type { Branch } from './branch.ts'
@@ -58,7 +59,12 @@ export function openBranch(
 
 /** @throws unless a process could end the service's branch */
 function clusterFor(service: string, { cluster, recovery }: Callers, obstacle: Error | undefined): ClusterId {
-  if (recovery === undefined || recovery.services.includes(service)) return cluster
+  if (recovery === undefined) return cluster
+  if (cluster !== DECIDING_CLUSTER)
+    throw new UnsupportedTransactionError(
+      `"${service}" has its own commit logic, which does not work with a list in decideIn; use a single deciding database, or let the service join`,
+    )
+  if (recovery.services.includes(service)) return cluster
   if (obstacle !== undefined) throw obstacle
   if (!recovery.unreached.includes(service)) throw new UnsupportedTransactionError(unlistedService(service))
   throw new ResourceUnavailableError(service, 'its endpoints have not answered the caller', { kind: 'service' })

@@ -57,7 +57,8 @@ export class DatabaseCommitter extends Committer {
     const failure = await tracing.step('decide', txid, tx.decideIn, () => this.#decideInDatabase(tx, deciding, waitMs))
     const decision = failure === undefined ? 'commit' : 'abort'
     await this.finish(tx, decision)
-    if (!others.every(hasEnded)) this.parts.finisher.informRecovery(tx.chooseDecider().cluster, txid, decision)
+    if (!others.every(hasEnded) || remotesIn(tx.branches).length > 0)
+      this.parts.finisher.informRecovery(tx.chooseDecider().cluster, txid, decision)
     if (failure !== undefined) throw failure
   }
 

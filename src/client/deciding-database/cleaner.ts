@@ -81,13 +81,17 @@ export class Cleaner {
   }
 
   async #deleteCommitRows(beforeMs: number): Promise<void> {
-    const { store, isClosed } = this.#parts
+    const { store, services, isClosed } = this.#parts
     let after: Txid | undefined
     while (!isClosed()) {
       const rows = await store.transact((tables) => tables.commitRows(after, beforeMs, BATCH_ROWS))
       const oldest = after === undefined ? rows[0] : undefined
       const listings = await this.#list(rows)
-      const ended = rows.filter(({ txid, others }) => listsNone(listings, others, (branch) => branch.txid === txid))
+      // A row does not name the services that have only strays.
+      const inServices = new Set(services.flatMap(({ name }) => listings.get(name) ?? []).map(({ txid }) => txid))
+      const ended = rows.filter(
+        ({ txid, others }) => !inServices.has(txid) && listsNone(listings, others, (branch) => branch.txid === txid),
+      )
       await this.#dropUnconfirmed(ended)
       await this.#confirmInServices(ended, oldest === undefined ? 0 : txidTimeMs(oldest.txid))
       const isCut = await this.#cutAtBranches(ended, listings)

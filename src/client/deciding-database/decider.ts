@@ -2,6 +2,7 @@ import { assert, type ClusterId, toError, waitAtMost, warn } from '../../base/in
 import {
   type AnyResource,
   type DecisionStore,
+  DecisionTablesError,
   HIDDEN_TIMELINE,
   type History,
   ResourceMisconfiguredError,
@@ -36,6 +37,8 @@ export class Decider {
   /** Of the tables, for a process that has made no claim. */
   #history: History | undefined
   #identifying: Promise<unknown> | undefined
+  /** It is not in `decideIn`, and had no tables. A replica that begins to decide here also recovers its own branches. */
+  #decidesNothing = false
 
   constructor(database: AnyResource<unknown>, parts: DeciderParts) {
     const { deciding, isList, needsClaims, table, create, synchronousFailover } = parts.settings
@@ -65,10 +68,13 @@ export class Decider {
 
   /** Reads the id of the tables unless it is known. Creates none, and never rejects: the scan of this database reports an outage. */
   identify(): Promise<unknown> | undefined {
-    if ((this.#state ?? this.#history) !== undefined) return undefined
-    this.#identifying ??= this.database.decisionStore!({ table: this.#parts.settings.table, create: false })
+    if ((this.#state ?? this.#history) !== undefined || this.#decidesNothing) return undefined
+    const { table, deciding } = this.#parts.settings
+    this.#identifying ??= this.database.decisionStore!({ table, create: false })
       .transact(async (tables) => (this.#history = (await tables.state()).history))
-      .catch(() => {})
+      .catch(
+        (error) => (this.#decidesNothing = error instanceof DecisionTablesError && !deciding.includes(this.database)),
+      )
       .finally(() => (this.#identifying = undefined))
     return this.#identifying
   }

@@ -37,6 +37,11 @@ export class Deciders {
     this.#byName = new Map(this.all.map((decider) => [decider.database.name, decider]))
   }
 
+  /** Includes the databases in which only other replicas may decide. */
+  get known(): readonly Decider[] {
+    return [...this.#named.values()]
+  }
+
   get names(): string {
     return [...this.#byName.keys()].join(', ')
   }
@@ -58,18 +63,21 @@ export class Deciders {
     return cluster === DECIDING_CLUSTER ? this.only?.single : this.#named.get(cluster)?.named
   }
 
-  inquirerOf(cluster: ClusterId): Inquirer {
+  /** The tables that may decide a transaction of this cluster. */
+  candidatesFor(cluster: ClusterId): readonly Decisions[] {
+    if (cluster === DECIDING_CLUSTER) return this.all.map(({ single }) => single)
+    return [this.#named.get(cluster)?.named ?? []].flat()
+  }
+
+  inquirerOf(cluster: ClusterId, method: 'inquire' | 'inquireUnlessRunning' = 'inquire'): Inquirer {
     const decisions = this.decisionsOf(cluster)
     const database = (cluster === DECIDING_CLUSTER ? this.only : this.#named.get(cluster))?.database
     if (decisions !== undefined && database !== undefined)
-      return { name: database.name, sessionsMax: database.sessionsMax, inquire: (txid) => decisions.inquire(txid) }
+      return { name: database.name, sessionsMax: database.sessionsMax, inquire: (txid) => decisions[method](txid) }
     if (cluster !== DECIDING_CLUSTER) return { name: cluster, inquire: async () => 'foreign' }
     const inquire = async (txid: Txid): Promise<Verdict> => {
-      const holder = await holderOfClaim(
-        this.all.map(({ single }) => single),
-        txid,
-      )
-      return typeof holder === 'string' ? holder : holder.inquire(txid)
+      const holder = await holderOfClaim(this.candidatesFor(cluster), txid)
+      return typeof holder === 'string' ? holder : holder[method](txid)
     }
     return { name: this.names, inquire }
   }
@@ -101,7 +109,7 @@ export class Deciders {
 
   /** Whether another log has decided a committed transaction without a row. It may then have branches outside of `resources`. */
   async isForeign(txid: Txid): Promise<boolean> {
-    const logs = [...this.all.map(({ single }) => single), ...Array.from(this.#named.values(), ({ named }) => named)]
+    const logs = [...this.all.map(({ single }) => single), ...this.known.map(({ named }) => named)]
     const answers = logs.map((log) =>
       log.isUnclaimed(txid).catch((error) => error instanceof DecisionTablesError || Promise.reject(error)),
     )

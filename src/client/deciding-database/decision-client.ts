@@ -106,7 +106,7 @@ export class DecisionClient implements OutcomeSource {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    const running = [this.recovery.close(), ...this.deciders.all.map((decider) => decider.idle())]
+    const running = [this.recovery.close(), ...this.deciders.known.map((decider) => decider.idle())]
     await waitAtMost(this.#parts.clock, DEFAULTS.backoffMaxMs, Promise.all(running))
     await this.services.close()
     for (const unreserve of this.#unreserve) unreserve?.()

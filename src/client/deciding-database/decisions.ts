@@ -1,8 +1,15 @@
 import { type ClusterId, type IssuerId, issuerOf, RecentMap, type Txid, txidTimeMs } from '../../base/index.ts'
-import type { DecisionRow, DecisionStore, DecisionTables, History, StoreState } from '../../databases/sql/index.ts'
+import type {
+  BranchIdentity,
+  DecisionRow,
+  DecisionStore,
+  DecisionTables,
+  History,
+  StoreState,
+} from '../../databases/sql/index.ts'
 import type { Claim } from '../../protocol/index.ts'
 import { claimKeyOf, DECIDING_CLUSTER } from './clusters.ts'
-import { withCluster } from './row-names.ts'
+import { placesIn, withCluster } from './row-names.ts'
 
 /**
  * What the decision tables say about a transaction. Only the first two allow a prepared branch to be ended.
@@ -92,8 +99,13 @@ export class Decisions {
     return verdict === 'aborted' ? this.#unlessForgotten(txid, state) : verdict
   }
 
+  /** The same for a branch in a service. That is prepared for as long as its caller's callback runs, so this first looks for a sign of it. */
+  async inquireUnlessRunning(txid: Txid): Promise<Verdict> {
+    return (await this.#store.transact(async (tables) => tables.isRunning?.(txid))) ? 'undecided' : this.inquire(txid)
+  }
+
   /**
-   * The same, but presumes no abort that `outcome()` would report.
+   * The same as `inquire`, but presumes no abort that `outcome()` would report.
    *
    * @param mayFence whether to abort a transaction below the watermark. That is reported as `forgotten`, which is true of any outcome
    */
@@ -129,6 +141,12 @@ export class Decisions {
 
   read(txid: Txid): Promise<DecisionRow | undefined> {
     return this.#store.transact((tables) => tables.read(txid))
+  }
+
+  /** Whether the commit row lists this branch of a service; undefined without such a row. Two services may show the same branch. */
+  async lists({ txid, branch }: Omit<BranchIdentity, 'cluster'>): Promise<boolean | undefined> {
+    const row = await this.read(txid)
+    return row?.isCommitted ? placesIn(row.others).some((place) => place.branch === branch) : undefined
   }
 
   /**

@@ -1,9 +1,9 @@
 import { type ClusterId, type Gid, isExecution, parseGid, type Txid, waitAtMost } from '../../../base/index.ts'
 import type { BranchIdentity, DecisionRow, PreparedBranch } from '../../../databases/sql/index.ts'
 import type { CallerRecovery, CommitStage } from '../../../protocol/index.ts'
+import { DECIDING_CLUSTER } from '../clusters.ts'
 import type { Decider } from '../decider.ts'
 import type { Deciders, Inquirer } from '../deciders.ts'
-import type { Decisions } from '../decisions.ts'
 import type { DecidingParts } from '../options.ts'
 import { clusterIn, placesIn } from '../row-names.ts'
 import type { LocatedBranch } from '../servers.ts'
@@ -12,12 +12,6 @@ import { gidOf, RemoteService } from './remote-service.ts'
 
 /** How long a listing waits for a deciding database whose id is not known yet. */
 const PATIENCE_MS = 1_000
-
-/** The tables that decide the branches of one cluster. */
-interface Owner {
-  readonly decider: Decider
-  readonly decisions: Decisions
-}
 
 /** Of some commit rows, those whose branches in one service have not committed. */
 export interface UnconfirmedRows {
@@ -36,9 +30,9 @@ export interface UnconfirmedRows {
 export class Services {
   readonly all: readonly RemoteService[]
   readonly #parts: DecidingParts
-  readonly #deciders: Pick<Deciders, 'all'>
+  readonly #deciders: Deciders
 
-  constructor(parts: DecidingParts, deciders: Pick<Deciders, 'all'>) {
+  constructor(parts: DecidingParts, deciders: Deciders) {
     this.#parts = parts
     this.#deciders = deciders
     this.all = parts.settings.services.map((settings) => new RemoteService(settings, parts.clock))
@@ -68,20 +62,20 @@ export class Services {
 
   /** The branches of this application in a service. @throws ResourceUnavailableError */
   async locate(service: RemoteService): Promise<readonly LocatedBranch[]> {
-    const unknown = this.#deciders.all.flatMap((decider) => decider.identify() ?? [])
+    const unknown = this.#deciders.known.flatMap((decider) => decider.identify() ?? [])
     if (unknown.length > 0) await waitAtMost(this.#parts.clock, PATIENCE_MS, Promise.all(unknown))
     const owners = this.#owners
     return (await service.list([...owners.keys()])).flatMap(({ gid, ageMs }) => {
       const identity = parseGid(gid)
-      const decisions = identity && owners.get(identity.cluster)?.decisions
-      if (identity === undefined || decisions === undefined) return []
+      const owner = identity && owners.get(identity.cluster)
+      if (identity === undefined || owner === undefined) return []
       const end: LocatedBranch['end'] = async (verb) => {
         const { kind } = await service.decide(identity, verb)
         return { kind: kind === 'done' ? kind : 'unknownGid' }
       }
       const isListed = async (): Promise<boolean | undefined> => {
-        const row = await decisions.read(identity.txid)
-        return row?.isCommitted ? placesIn(row.others).some(({ branch }) => branch === identity.branch) : undefined
+        const answers = await Promise.all(this.#deciders.candidatesFor(owner).map((each) => each.lists(identity)))
+        return answers.find((answer) => answer !== undefined)
       }
       return { ...identity, gid: gid as Gid, ageMs, resource: service.name, end, isListed }
     })
@@ -90,17 +84,11 @@ export class Services {
   /** The same, each with the cluster of its transaction instead of its own. */
   async list(service: RemoteService): Promise<readonly PreparedBranch[]> {
     const [branches, owners] = [await this.locate(service), this.#owners]
-    return branches.map((each) => ({ ...each, cluster: owners.get(each.cluster)?.decisions.cluster ?? each.cluster }))
+    return branches.map((each) => ({ ...each, cluster: owners.get(each.cluster) ?? each.cluster }))
   }
 
-  /** A service's branch is prepared for as long as its caller's callback runs, so the inquiry first looks for a sign of that. */
   inquirerOf(cluster: ClusterId): Inquirer {
-    const owner = this.#owners.get(cluster)
-    if (owner === undefined) return { name: cluster, inquire: async () => 'foreign' }
-    const { database, store } = owner.decider
-    const inquire: Inquirer['inquire'] = async (txid) =>
-      (await store.transact(async (tables) => tables.isRunning?.(txid))) ? 'undecided' : owner.decisions.inquire(txid)
-    return { name: database.name, sessionsMax: database.sessionsMax, inquire }
+    return this.#deciders.inquirerOf(this.#owners.get(cluster) ?? cluster, 'inquireUnlessRunning')
   }
 
   /**
@@ -150,18 +138,18 @@ export class Services {
   }
 
   /**
-   * The transactions' own clusters come first, because a service with its own commit logic reads only the first. Other replicas may
-   * have a list where this one has a single `decideIn`, so both kinds of joined calls are included.
+   * By the cluster in a branch's gid, that of its transaction. Other replicas may have another `decideIn`, so all are included.
+   * `DECIDING_CLUSTER` comes first, because a service with its own commit logic reads only the first.
    */
-  get #owners(): ReadonlyMap<ClusterId, Owner> {
-    const { all } = this.#deciders
-    const owners = new Map(all.map((decider) => [decider.cluster, { decider, decisions: decider.decisions }]))
-    for (const decider of all) {
-      for (const decisions of [decider.single, decider.named]) {
-        const cluster = decider.callerCluster(decisions.cluster)
-        if (cluster !== undefined) owners.set(cluster, { decider, decisions })
-      }
+  get #owners(): ReadonlyMap<ClusterId, ClusterId> {
+    const { all, known } = this.#deciders
+    const owners = new Map([[DECIDING_CLUSTER, DECIDING_CLUSTER]])
+    const add = (decider: Decider, owner: ClusterId): void => {
+      const cluster = decider.callerCluster(owner)
+      if (cluster !== undefined) owners.set(cluster, owner)
     }
+    for (const decider of all) add(decider, DECIDING_CLUSTER)
+    for (const decider of known) add(decider, decider.named.cluster)
     return owners
   }
 }
