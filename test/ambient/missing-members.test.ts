@@ -1,18 +1,14 @@
 import { EventEmitter } from 'node:events'
 import mysql2 from 'mysql2'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { parseInCallerContext, watchCommands } from '../../src/databases/mysql/internals.ts'
-import { parseInCallerContext as parseRows } from '../../src/databases/postgres/pg/internals.ts'
+import { parserContextOf } from '../../src/databases/postgres/pg/internals.ts'
 
 const ignore = (): void => {}
 
-test('a protection of pg warns if and only if its private member is missing', () => {
-  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(ignore)
-  onTestFinished(() => warned.mockRestore())
-  parseRows({ connection: new EventEmitter().on('dataRow', ignore) })
-  expect(warned).not.toHaveBeenCalled()
-  parseRows({})
-  expect(warned).toHaveBeenCalledWith(expect.stringMatching('pg.*type parser'), 'ConcordatWarning')
+test('P10: a version of pg that lacks a private member is refused', () => {
+  parserContextOf({ connection: new EventEmitter().on('dataRow', ignore) })
+  expect(() => parserContextOf({})).toThrow('use a tested version')
 })
 
 test('P10: a version of mysql2 that lacks a private member is refused', () => {

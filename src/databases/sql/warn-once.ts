@@ -14,10 +14,3 @@ export function warnOfAbandonedWork(): void {
       'End each transaction before you release its connection, also after an error.',
   )
 }
-
-/** For a protection that needs a private member. A refusal would also stop the many programs that make no such `calls`. */
-export function warnOfMissingMember(driver: string, calls: string): void {
-  warnOnce(
-    `With this version of ${driver}, a transaction cannot include ${calls}. Avoid such calls in transactions, or use a tested version.`,
-  )
-}

@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks'
 import { Readable, Writable } from 'node:stream'
 import {
   type Awaited,
@@ -20,7 +21,7 @@ import {
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
 import { withParameters } from '../local-settings.ts'
-import { type ParserContext, parseInCallerContext } from './internals.ts'
+import { parserContextOf } from './internals.ts'
 import { setsIsoDates } from './prisma-watch.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
 
@@ -117,7 +118,7 @@ function isUnchanged(original: unknown, copy: unknown): boolean {
 /** Runs a query. Uses a callback, as pg's own pool does. */
 export function pgQuery(client: PgClientShape, config: unknown, values?: unknown): Promise<PgResults> {
   return new Promise((resolve, reject) => {
-    let parsing: ParserContext | undefined
+    const parsing = ambientTransaction() === undefined ? undefined : parserContextOf(client)
     const answer = (error: unknown, result: PgResults): void => {
       if (parsing !== undefined) parsing.caller = undefined
       if (error && (sqlStateOf(error) === undefined || (config as Config).rows)) mayLackSync.add(client)
@@ -127,7 +128,7 @@ export function pgQuery(client: PgClientShape, config: unknown, values?: unknown
     const given = (config as Config | undefined)?.callback
     passQuery(client, ...(values === undefined ? [config, answer] : [config, values, answer]))
     // Not earlier, because a call that throws gets no answer.
-    if (ambientTransaction() !== undefined) parsing = parseInCallerContext(client)
+    if (parsing !== undefined) parsing.caller = new AsyncResource('concordat.parser')
     // Older versions leave the callback in the configuration, where it would count as the application's at the next
     // use.
     if (!isSubmittable(config) && (config as Config).callback !== given) (config as Config).callback = given

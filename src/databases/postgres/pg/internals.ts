@@ -1,10 +1,10 @@
 // The private members of `pg` that have no public alternative. pipeline.ts has the optional ones, and guarded-client.ts
 // follows the interface between a client and its cursors and streams.
-import { AsyncResource } from 'node:async_hooks'
+import type { AsyncResource } from 'node:async_hooks'
 import type { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
-import { type Method, warnOfMissingMember } from '../../sql/index.ts'
+import { type Method, refuse } from '../../sql/index.ts'
 import type { CancelTarget } from '../cancel-request.ts'
 import type { PgPoolShape } from './shapes.ts'
 
@@ -29,11 +29,9 @@ export interface ParserContext {
 
 const parserContexts = new WeakMap<object, ParserContext>()
 
-/** P10: the plain calls of a type parser join the caller's transaction. Reset `caller` when the query has ended. */
-export function parseInCallerContext(client: object): ParserContext {
-  return Object.assign(parserContexts.getOrInsertComputed(client, wrapRowParsing), {
-    caller: new AsyncResource('concordat.parser'),
-  })
+/** P10: with `caller`, the plain calls of a type parser join its transaction. Reset it when the query has ended. @throws UnsafeCallError */
+export function parserContextOf(client: object): ParserContext {
+  return parserContexts.getOrInsertComputed(client, wrapRowParsing)
 }
 
 /** Wraps the function that calls the type parsers. The option `types` can't do that: pg-native ignores it. */
@@ -48,7 +46,10 @@ function wrapRowParsing(client: object): ParserContext {
     connection.off('dataRow', onRow).prependListener('dataRow', (row) => wrapper(onRow, connection, row))
   const onResult = native?._consumeQueryResults
   if (native && onResult) native._consumeQueryResults = (result) => wrapper(onResult, native, result)
-  if (!onRow && !onResult) warnOfMissingMember('pg', 'the queries of a type parser')
+  if (!onRow && !onResult)
+    throw refuse(
+      'with this version of pg, the queries of a type parser would bypass the transaction; use a tested version',
+    )
   return context
 }
 

@@ -4,7 +4,7 @@
 // A module may keep a copy from `getNewLibraryCopy()` to itself, as request-promise does. Such a copy shares two modules with its
 // original: the queue's class reveals the copy when it first queues a task, and `util.js` sees the callbacks that it takes until then.
 import { AsyncResource } from 'node:async_hooks'
-import { warnOfMissingMember } from '../warn-once.ts'
+import { warnOnce } from '../warn-once.ts'
 import { watchModules } from './module-watch.ts'
 
 type Method = (this: unknown, ...args: unknown[]) => unknown
@@ -55,6 +55,13 @@ export function bindBluebird(detached: Run): void {
   })
 }
 
+/** Like any library that batches several callers' work. A refusal would stop every program that has it among its dependencies. */
+function warnOfUnknown(calls: string): void {
+  warnOnce(
+    `With this version of Bluebird, a transaction cannot include ${calls}. Avoid such calls in transactions, or use a tested version.`,
+  )
+}
+
 function hasMethods<Name extends string>(target: unknown, names: readonly Name[]): target is Members<Name> {
   return names.every((name) => typeof Object(target)[name] === 'function')
 }
@@ -68,7 +75,7 @@ function bindLibrary(library: Bluebird, runUnseen: Run): void {
   if (!isFirstVisit(library)) return
   const { prototype, _async: queue } = library
   if (!hasMethods(prototype, METHODS) || !hasMethods(queue, QUEUE_METHODS))
-    return warnOfMissingMember('Bluebird', 'queries that its callbacks send')
+    return warnOfUnknown('queries that its callbacks send')
   bindSubscriptions(prototype, runUnseen)
   bindRejections(prototype)
   bindQueue(Object.getPrototypeOf(queue))
@@ -77,7 +84,7 @@ function bindLibrary(library: Bluebird, runUnseen: Run): void {
 /** No code outside the copy has seen its coroutines subscribe, so they continue in the context that settles their promise. */
 function bindPrivateCopy(library: Bluebird): void {
   // Bluebird 3.6 added it, together with `contextBind`.
-  if (!('_getContext' in library)) warnOfMissingMember('Bluebird', 'queries from the first callbacks of a private copy')
+  if (!('_getContext' in library)) warnOfUnknown('queries from the first callbacks of a private copy')
   bindLibrary(library, (work) => work())
 }
 
