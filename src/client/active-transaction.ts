@@ -220,7 +220,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   /** Opens one more branch after the callback has ended: for the commit row, or for the hooks of a joined call. @throws the abort cause */
   async openAfterEnd(resource: AnyResource<unknown>): Promise<DatabaseBranch> {
     const slot = this.#numbers.take()
-    if (slot === undefined) throw tooMany()
+    if (slot === undefined) throw tooMany(this.isJoined)
     const branch = this.numberIn(slot)
     const cluster = await (this.isJoined ? this.databaseCluster(resource) : this.cluster())
     const identity = { cluster, txid: this.txid, branch }
@@ -369,7 +369,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
       : (this.serializable?.refusalOf(participant) ?? this.refusalOfIsolation(participant))
     if (refusal !== undefined) return refuse(refusal, this)
     const number = this.#numbers.take()
-    if (number === undefined) return refuse(tooMany(), this)
+    if (number === undefined) return refuse(tooMany(this.isJoined), this)
     const onFailure = (error: unknown): void => this.abortWith(this.#enlistFailed(participant.name, toError(error)))
     const branch = openBranch(this, participant, number, onFailure)
     this.branches.push(branch)
@@ -412,9 +412,11 @@ function addClauses(error: Error, after: string, clauses: readonly (string | und
   error.message = error.message.replace(after, () => longer)
 }
 
-function tooMany(): TooManyBranchesError {
+function tooMany(isJoined: boolean): TooManyBranchesError {
   return new TooManyBranchesError(
-    `a transaction has at most ${BRANCHES_MAX} branches; split the work, or enlist each database once`,
+    isJoined
+      ? 'the joined call has used all of its branch numbers; let its caller reserve more with { branches }'
+      : `a transaction has at most ${BRANCHES_MAX} branches; split the work, or enlist each database once`,
   )
 }
 

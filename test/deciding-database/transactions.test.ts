@@ -303,9 +303,12 @@ describe('what this mode can not do is refused before anything is prepared', () 
     )
     expect(await failure(bookIn(hotels))).toMatchObject(refused(/Add it to the option resources/))
     expect(await failure(concordat.transaction((tx) => tx.enlist(service('payments'))))).toMatchObject(
-      refused(/Use a saga/),
+      refused(/add service\(.*to the resources/),
     )
-    expect(await failure(concordat.transaction((tx) => tx.headers()))).toMatchObject(refused(/Use a saga/))
+    expect(await failure(concordat.transaction((tx) => tx.headers()))).toMatchObject({
+      code: 'INVALID_OPTIONS',
+      key: 'secret',
+    })
     expect(await app.bookings()).toEqual([[], []])
   })
 

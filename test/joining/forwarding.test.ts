@@ -208,15 +208,17 @@ test('the raw headers of a request hold no ticket that can be used', async () =>
 })
 
 test('P10: joins.run fails if its handler forwards the ticket over HTTP', async () => {
+  let refusal: unknown
   const last = await serve(await lastListener())
   const ended = shop.concordat.transaction((tx) =>
     tx.call(async ({ ticket, report }) => {
       const result = await shop.joins.run(ticket, () => fetch(last, { headers: { 'concordat-tx': ticket } }))
       report(result.report)
-      throw result.error
+      refusal = result.error
     }),
   )
-  await expect(ended).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+  await expect(ended).rejects.toMatchObject({ retryable: false, message: expect.stringContaining('has forwarded') })
+  expect(refusal).toMatchObject({ code: 'UNSAFE_CALL' })
   await expectEntries()
 })
 
@@ -268,7 +270,7 @@ test('P10: a ticket in the metadata of gRPC cannot be forwarded', async () => {
   expect(await ended).toMatchObject({ ok: false, error: { code: 'JOIN_BAD_HEADER' } })
 })
 
-test.for([[], ['middle']])('P7: the work of a call that no report names is rolled back: %j', async (entries) => {
+test.for([[], ['middle']])('P7: the work of a call that no report names is rolled back (%#)', async (entries) => {
   const last = await service()
   await shop.concordat.transaction((tx) =>
     tx.call(async ({ ticket, report }) => {

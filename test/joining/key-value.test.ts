@@ -96,15 +96,14 @@ test('P1: it is rolled back with its caller, when it fails, when a rule forbids 
   const broken = await failure(concordat.transaction((tx) => post(tx, service.url, { ...paying, amount: -11 })))
   expect(broken).toMatchObject({ code: 'TXN_ABORTED', reason: 'votedAbort', participant: 'accounts' })
   await nothingHeld()
-  let answer = ''
   const twice = await failure(
     concordat.transaction(async (tx) => {
       await accounts.add('account/ada', -1)
-      answer = await (await post(tx, service.url, paying)).text()
+      await post(tx, service.url, paying)
     }),
   )
   expect(twice).toMatchObject({ code: 'TXN_ABORTED', reason: 'callFailed' })
-  expect(answer).toContain('A transaction has one branch at a participant')
+  expect(twice.message).toContain('A transaction has one branch at a participant')
   await nothingHeld()
   expect([await accounts.get('account/ada'), await places.entries()]).toEqual([10, []])
 })

@@ -36,11 +36,14 @@ describe("a function's notification", { tags: ['slow'] }, () => {
 
   beforeAll(async () => {
     places = await Places.start()
-    fleet = await LoneCoordinator.start(places)
     stock = places.stock
     await stock.query(ANNOUNCE)
     await stock.query('create database shop')
-    shopPool = new pg.Pool({ connectionString: Object.assign(new URL(places.stockUrl), { pathname: '/shop' }).href })
+    const url = Object.assign(new URL(places.stockUrl), { pathname: '/shop' }).href
+    fleet = await LoneCoordinator.start(places, {
+      resources: [...places.configured, { name: 'shop', kind: 'postgres', url }],
+    })
+    shopPool = new pg.Pool({ connectionString: url })
     shop = postgres(shopPool, { name: 'shop' })
     await shop.query(ORDERS)
     const isVisible = async (what: string) =>

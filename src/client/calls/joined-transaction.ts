@@ -37,6 +37,7 @@ import type { Background } from '../background.ts'
 import { type Branch, databasesIn, hasSession } from '../branches/branch.ts'
 import { DatabaseBranch } from '../branches/database-branch.ts'
 import type { SessionBranch } from '../branches/session-branch.ts'
+import { StoreBranch } from '../branches/store-branch.ts'
 import { escapesOf, logEscape } from '../commit/escapes.ts'
 import {
   CoordinatorUnavailableError,
@@ -64,7 +65,7 @@ export interface JoinedService {
   readonly random: () => number
   readonly logger: Logger
   readonly background: Background
-  readonly fleet?: Pick<CoordinatorClient, 'configuredDatabases'> | undefined
+  readonly fleet?: Pick<CoordinatorClient, 'configuredDatabases' | 'inquire'> | undefined
   /** Called once, when the call needs no session any more. */
   readonly onEnd?: (call: JoinedTransaction) => void
 }
@@ -324,6 +325,23 @@ export class JoinedTransaction {
     this.#state = { kind: 'joined' }
     this.#end()
     if (this.#hooks !== undefined) this.#runHooks(endingOf(this.txid, prepared, this.#service.background))
+    this.#releaseStores()
+  }
+
+  /** P7: only its session can end a key-value branch that the decision does not list. The store ignores this rollback after a vote. */
+  #releaseStores(): void {
+    const stores = this.#tx.branches.filter((branch) => branch instanceof StoreBranch)
+    const { fleet, background } = this.#service
+    if (stores.length === 0 || fleet === undefined) return
+    const { cluster: clusterId, txid } = this.ticket
+    background.repeat({ txid, work: 'stores' }, async () => {
+      // At the deadline the store rolls it back.
+      if (this.#tx.remainingMs === 0) return true
+      const reply = await fleet.inquire({ clusterId, txid, settle: false }, this.#tx.remainingMs)
+      const isDecided = reply.kind === 'outcome' && ['committed', 'aborted'].includes(reply.outcome.kind)
+      if (isDecided) await Promise.all(stores.map((store) => store.rollBackUnprepared()))
+      return isDecided
+    })
   }
 
   #fail(state: JoinedState & { kind: 'failed' }): void {

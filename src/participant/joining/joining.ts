@@ -36,7 +36,7 @@ export class Joining {
   readonly #doors: Doors
   readonly #overdue: OverdueBranches
   readonly #background: Background
-  /** Only asked which databases it can end branches in. */
+  /** Only asked which databases it can end branches in, and for the outcome of calls that use key-value stores. */
   readonly #fleet: RemoteCoordinators | undefined
   readonly #closeTimeoutMs: number
   readonly #clock: Clock
