@@ -60,7 +60,6 @@ export {
 } from './errors.ts'
 export type { KeyOptions } from './keys/options.ts'
 export { awaitEager, checkEager } from './lazy-work.ts'
-export { LockWaitReporter } from './lock-wait-reporter.ts'
 export { type CommonOptions, type ConcordatOptions, checkFleet, type OutcomeOptions } from './options.ts'
 export type { TransactionOutcome } from './outcomes.ts'
 export { runEager, runJoined, runNested } from './propagation.ts'

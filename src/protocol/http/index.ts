@@ -2,7 +2,6 @@
 export {
   checkCredentials,
   credentialHeaders,
-  isVoteProof,
   type ServiceCredentials,
   serviceCredentialsOf,
   voteProof,
