@@ -195,7 +195,10 @@ describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['mariadb'] }, 
     Owner.beforeCreate(({ id }: Untyped) => outside(() => id === 1 && Owner.bulkCreate([{ id, name: 'rival' }])))
     Owner.afterCreate(() => Account.create())
     const find = (id: number) => Owner.findCreateFind(Object.freeze({ where: { id } }))
+    const other = world.second().database
     await world.concordat.transaction(async () => {
+      // With a second database, the branch must prepare.
+      await other.query('insert into notes values ($1)', [`beside ${dialect}`])
       expect(await find(1)).toMatchObject([{ name: 'rival' }, false])
       const found = await Promise.all([2, 2, 3].map(find))
       expect(found.map(([{ id }, isNew]) => `${id} ${isNew}`).sort()).toEqual(['2 false', '2 true', '3 true'])

@@ -45,9 +45,6 @@ export function overridesFor(settings: readonly (readonly unknown[])[]): Session
 /** Ends a SELECT that must return all its rows, whatever `sql_select_limit` is. */
 export const NO_LIMIT = 'LIMIT 18446744073709551615'
 
-/** Marks a statement of Concordat's own that locks only to read the latest version of a row. */
-export const NO_GUARD = '/* no guard */'
-
 /** A query whose rows do not depend on the pool's options. */
 export function ownQuery(sql: string): QueryOptions {
   return { sql, rowsAsArray: false, nestTables: false, typeCast: ownValue }

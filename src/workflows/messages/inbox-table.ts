@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto'
 import type { Concordat } from '../../client/index.ts'
-import { NO_GUARD } from '../../databases/mysql/own-statements.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import {
   columnsOf,
   type Frequent,
   frequent,
   insertNew,
+  NO_GUARD,
   nowOf,
   quoted,
   type Send,

@@ -1,9 +1,10 @@
 import { ambientTransaction } from '../context/context.ts'
 import { interceptMethods } from '../orm-objects/intercept.ts'
+import { NO_GUARD } from '../text/plain-reads.ts'
 
 interface Sequelize {
   getDialect(): string
-  getQueryInterface(): object
+  getQueryInterface(): { readonly queryGenerator: object }
   transaction(options: object, work: (transaction: object) => unknown): Promise<unknown>
 }
 
@@ -11,6 +12,8 @@ interface Options {
   readonly transaction?: object | null
   readonly logging?: unknown
   lock?: unknown
+  /** Marks a `lock` that the application has not asked for. */
+  concordatLocks?: true
   /** Marks the insert of a `findCreateFind`. */
   readonly concordatOnFailure?: () => void
 }
@@ -22,11 +25,21 @@ export function adaptFindCreateFind(Model: object): void {
       ...(given as object),
       concordatOnFailure() {
         // In InnoDB, only a locking read sees a row that is newer than the branch's snapshot.
-        if (sequelize.getDialect() === 'mysql') options.lock ??= 'SHARE'
+        if (sequelize.getDialect() !== 'mysql' || options.lock) return
+        options.lock = 'SHARE'
+        options.concordatLocks = true
       },
     }
     return call([options])
   })
+}
+
+/** The lock of the second find guards nothing, so MariaDB may release it at XA PREPARE. */
+export function markOwnLocks(participant: object): void {
+  const { queryGenerator } = (participant as Sequelize).getQueryInterface()
+  interceptMethods(queryGenerator, ['selectQuery'], (_, call, [, options]) =>
+    (options as Options | undefined)?.concordatLocks ? String(call()).replace(/^SELECT/, `$& ${NO_GUARD}`) : call(),
+  )
 }
 
 /** Only the statement gets a savepoint. One around `create` would block the queries of the model's hooks. */

@@ -9,7 +9,7 @@ import { Restorer } from '../orm-objects/restorer.ts'
 import { isMutable, Snapshot } from '../orm-objects/snapshot.ts'
 import { unsupportedPool } from '../supported-pools.ts'
 import type { SqlKind } from '../tables/dialect.ts'
-import { adaptFindCreateFind, isolateMarkedInserts } from './find-create-find.ts'
+import { adaptFindCreateFind, isolateMarkedInserts, markOwnLocks } from './find-create-find.ts'
 
 /** A `Sequelize` instance of version 6. */
 export interface SequelizeShape {
@@ -171,6 +171,7 @@ export function protect(sequelize: SequelizeShape): void {
   if (!participants.has(sequelize)) {
     guardInnerTransactions(sequelize)
     isolateMarkedInserts(sequelize)
+    markOwnLocks(sequelize)
   }
   participants.add(sequelize)
   const library = sequelize.constructor as unknown as Library

@@ -5,6 +5,9 @@ const QUERIES: ReadonlySet<string> = new Set(['select', 'with', 'values', 'table
 export const SHARE_LOCK = /\bfor (?:key )?share\b|\bin share mode\b/i
 export const ROW_LOCK = new RegExp(String.raw`\bfor (?:no key )?update\b|${SHARE_LOCK.source}`, 'i')
 
+/** Marks a statement of Concordat's own that locks only to read the latest version of a row. */
+export const NO_GUARD = '/* no guard */'
+
 /** `INTO` writes a table, a file or a variable. */
 const SIDE_EFFECT = /\binto\b|:=|\bnext value for\b/i
 const WRITE = /(?<!\.|\b(?:for|key) )\b(?:update|delete)\b/i
