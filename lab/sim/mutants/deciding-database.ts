@@ -97,7 +97,7 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
   variant(
     'list-before-read',
     'the cleaner lists the branches before it reads the commit rows',
-    edit(CLEANER, 'const listings = await this.#list(rows)\n      const ended = rows', 'const ended = rows'),
+    edit(CLEANER, '      const listings = await this.#list(rows)\n', ''),
     edit(
       CLEANER,
       'const rows = await',
