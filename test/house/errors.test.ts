@@ -22,7 +22,7 @@ function sourceText(folder: string): string {
 
 const CODE = /'([A-Z][A-Z0-9_]+)'/g
 
-/** Codes of error classes (`code = 'X'`), of literal answers (`code: 'X'`, `refused('X', …)`, `errorResponse(503, 'X', …)`), and of the two lists of codes. */
+/** Codes of error classes (`code = 'X'`), of literal answers (`code: 'X'`, `refused('X', …)`, `errorResponse(503, 'X', …)`), and of the three lists of codes. */
 function codesInSource(): string[] {
   const text = sourceText(join(root, 'src'))
   const literal = text.matchAll(
@@ -30,8 +30,9 @@ function codesInSource(): string[] {
   )
   const refusals = /export type RefusalCode =([\s\S]*?)\n\n/.exec(text)?.[1] ?? ''
   const rejections = /export const RejectionCode = \{([\s\S]*?)\n\}/.exec(text)?.[1] ?? ''
-  const listed = [...refusals.matchAll(CODE), ...rejections.matchAll(CODE)]
-  expect(listed.length, 'both lists of codes were found').toBeGreaterThan(10)
+  const joins = text.matchAll(/^ {2}(JOIN_[A-Z_]+): \d{3},$/gm)
+  const listed = [...refusals.matchAll(CODE), ...rejections.matchAll(CODE), ...joins]
+  expect(listed.length, 'the lists of codes were found').toBeGreaterThan(10)
   return [...new Set([...literal, ...listed].map((match) => match[1] ?? ''))].sort()
 }
 

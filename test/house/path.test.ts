@@ -82,7 +82,15 @@ test('few files are on the path from transaction() to the log', async () => {
   )
   await flights!.query('create table seats (taken int)')
   const members = [{ id: 1, address: '127.0.0.1:7400' }]
-  const config = configSchema.parse({ cluster: 'trips', node: 1, data: testFolder(), members, listen: '127.0.0.1:0' })
+  const resources = ['flights', 'hotels'].map((name) => ({ name, kind: 'postgres', url: database.url() }))
+  const config = configSchema.parse({
+    cluster: 'trips',
+    node: 1,
+    data: testFolder(),
+    members,
+    resources,
+    listen: '127.0.0.1:0',
+  })
   const server = await CoordinatorServer.start(config, silentLogger)
   onTestFinished(() => server.stop())
   const concordat = new Concordat({ coordinators: `127.0.0.1:${server.port}`, logger: { ...silentLogger } })

@@ -6,9 +6,9 @@ import { eachProduct } from '../../../lab/support/databases/products.ts'
 import { type Gid, makeGid, makeTxid, parseBranchId, parseClusterId } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import type { InDoubtReport } from '../sql/inspection.ts'
-import { innodbBlocking, preparedInStatus } from './blocked-sessions.ts'
 import { inspectMysql } from './in-doubt-report.ts'
 import { mysqlFromUrl } from './index.ts'
+import { innodbBlocking, preparedInStatus } from './waits/blocked-sessions.ts'
 import { xidLiteral } from './xa.ts'
 
 const CLUSTER = parseClusterId('looks')

@@ -1,9 +1,9 @@
 import { type Clock, type ClusterId, parseGid, txidTimeMs } from '../../base/index.ts'
 import type { Blocker, PreparedBranch } from '../sql/index.ts'
 import { type Blocked, type InDoubtReport, type InspectionScope, NOTHING_BLOCKED } from '../sql/index.ts'
-import { type InnodbBlocking, innodbBlocking, metadataWaiters } from './blocked-sessions.ts'
 import { isMariadb } from './setup-check.ts'
 import type { Run } from './shapes.ts'
+import { type InnodbBlocking, innodbBlocking, metadataWaiters } from './waits/blocked-sessions.ts'
 import { gidOf, ownBranches, xaRecover } from './xa.ts'
 
 /**

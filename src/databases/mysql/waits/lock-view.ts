@@ -1,8 +1,8 @@
-import type { LockView, LockWait } from '../sql/index.ts'
-import { isDenied } from './errors.ts'
-import { NO_LIMIT, PLAIN_ROLLBACK } from './own-statements.ts'
-import type { Run } from './shapes.ts'
-import { allMysqlWaits } from './waits/lock-waits.ts'
+import type { LockView, LockWait } from '../../sql/index.ts'
+import { isDenied } from '../errors.ts'
+import { NO_LIMIT, PLAIN_ROLLBACK } from '../own-statements.ts'
+import type { Run } from '../shapes.ts'
+import { allMysqlWaits } from './lock-waits.ts'
 
 /**
  * InnoDB refreshes its copy of the transactions and their waits only when no session has read it for 100 ms. A few processes that read it

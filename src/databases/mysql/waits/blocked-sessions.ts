@@ -1,6 +1,6 @@
-import { type Blocked, type BlockedSession, blocked, type LockedTable, statementHead } from '../sql/index.ts'
-import { errnoOf } from './errors.ts'
-import type { Row, Run } from './shapes.ts'
+import { type Blocked, type BlockedSession, blocked, type LockedTable, statementHead } from '../../sql/index.ts'
+import { errnoOf } from '../errors.ts'
+import type { Row, Run } from '../shapes.ts'
 
 /** What InnoDB's prepared transactions block, and how many there are. */
 export interface InnodbBlocking extends Blocked {
