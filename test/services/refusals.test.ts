@@ -27,14 +27,16 @@ test('a caller that could not end the branches of a service is refused before th
   const stock = await startService(servers, 'pg', 'stock')
   const replica = await callerOf(servers, 'pg', [stock])
   const url = `${stock.url}concordat`
+  const payments = await startService(servers, 'pg', 'payments')
   for (const [options, message] of [
     [{ secret: OTHER }, /JOIN_UNAUTHORIZED.*same secret/],
     [{ resources: [] }, /add service\('stock', \{ url \}\)/],
     [{ resources: [service('payments', { url })] }, /JOIN_UNKNOWN_SERVICE.*add service\('stock', \{ url \}\)/],
+    [{ resources: [service('stock', { url: `${payments.url}concordat` })] }, /answers as payments/],
     [{ resources: [service('stock', { url, secret: OTHER })] }, /JOIN_UNKNOWN_SERVICE.*401/],
     [
       { resources: [service('stock', { url: `${await serve((_, response) => response.writeHead(404).end())}other` })] },
-      /JOIN_UNKNOWN_SERVICE.*other/,
+      /JOIN_UNKNOWN_SERVICE.*under \/concordat.*other/,
     ],
   ] as const) {
     const error = await failure(replica(options).concordat.transaction((tx) => call(tx, stock, book(1))))

@@ -23,7 +23,8 @@ export interface Service {
 const SECRET_LENGTH_MIN = 16
 const SECRET = `a random string of at least ${SECRET_LENGTH_MIN} characters, for example from "openssl rand -hex 32"`
 const isSecret = (value: unknown): boolean => typeof value === 'string' && value.length >= SECRET_LENGTH_MIN
-const hidden = (value: unknown): unknown => (typeof value === 'string' ? `${value.length} characters` : typeof value)
+const hidden = (value: unknown): unknown =>
+  typeof value === 'string' ? `${value.length} characters` : value && typeof value
 const checkSecret = option.rule<string>(SECRET, isSecret, hidden)
 
 /** The option `secret`: one, or a list for a rotation, of which the first signs. */

@@ -142,7 +142,7 @@ export class CallAdmission {
     if (recovery?.services.includes(service.name) === false)
       return refusal(
         'JOIN_UNKNOWN_SERVICE',
-        `the caller cannot reach the endpoints of "${name}"; ${unlistedService(name)}`,
+        `the caller has not reached the endpoints of "${name}", which are under ${settings.path}; ${unlistedService(name)}, or correct the name and the URL there`,
       )
     if ((recovery === undefined ? resources : [service]).some((each) => written.includes(each.name))) {
       const message =

@@ -140,7 +140,9 @@ export class HttpService {
   }
 
   #own<Answer extends { readonly participant: string }>(answer: Answer): Answer {
-    if (answer.participant !== this.name) throw new Error(`it answers as ${answer.participant}; correct its URL`)
+    if (answer.participant !== this.name)
+      // The status with which a service refuses a request for another one.
+      throw Object.assign(new Error(`it answers as ${answer.participant}; correct its URL`), { status: 409 })
     return answer
   }
 
