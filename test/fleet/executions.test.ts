@@ -138,6 +138,14 @@ function suite(kind: 'postgres' | 'mysql'): void {
     })
   })
 
+  test('a reported token does not replace the branch: one that is not prepared aborts the transaction', async () => {
+    const { commit } = await fleet()
+    const txid = newTxid()
+    const record = await prepare(txid, LISTED)
+    await inDoubt.abort({ cluster: clusterId, txid, branch: LISTED })
+    expect(await commit(txid, [record])).toMatchObject({ outcome: { kind: 'aborted', reason: 'votedAbort' } })
+  })
+
   test('after a failover, a commit that is prepared again is repeated, and a lost one is reported', async () => {
     const { node, commit, finished } = await fleet(100)
     const sql =

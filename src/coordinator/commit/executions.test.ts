@@ -8,7 +8,7 @@ import { type BranchRecord, executionName, PLACEHOLDER_BRANCH, withWitnessMark }
 import { InDoubtSurvey } from '../admin/in-doubt/in-doubt-survey.ts'
 import { BranchForcer } from '../admin/settle/branch-forcer.ts'
 import { REQUEST_SCHEMAS } from '../admin-api/schemas/index.ts'
-import { witnessList } from '../ledger/witnessed.ts'
+import { withDatabaseInMark, witnessList } from '../ledger/witnessed.ts'
 import { ConfiguredParticipants, ParticipantRegistry } from '../participants/index.ts'
 import { Resolver } from '../resolver/index.ts'
 
@@ -75,6 +75,15 @@ test('the log has the slot and the name, and a list of witness rows as release 0
   ])
   expect(registry.list()).toEqual([])
 })
+
+test.for([undefined, 'app.rows'])(
+  'a token that a new leader reads from the log names its database once (table %s)',
+  (table) => {
+    const logged = withDatabaseInMark(withWitnessMark('7', table), 'stock')
+    expect(logged).toContain('@stock')
+    expect(withDatabaseInMark(logged, 'stock')).toBe(logged)
+  },
+)
 
 test('an execution votes abort if only another one of its slot is prepared', async () => {
   const { bench, stock } = await world()

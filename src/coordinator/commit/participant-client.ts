@@ -2,7 +2,10 @@ import type { Gid } from '../../base/index.ts'
 import type { ServerMessage } from '../../protocol/wire/index.ts'
 
 /** PREPARE or GLOBAL-COMMIT/GLOBAL-ABORT: the messages that a coordinator sends to participants by itself. */
-export type ParticipantMessage = Extract<ServerMessage, { kind: 'prepare' | 'decision' }>
+export type ParticipantMessage = Extract<ServerMessage, { kind: 'prepare' | 'decision' }> & {
+  /** In the PREPARE for an execution, which goes to a configured database: the token that its call has reported. */
+  readonly evidence?: string
+}
 
 /**
  * How a coordinator reaches participants in other processes (`service` and `kv` branches).

@@ -28,8 +28,9 @@ export interface RemoteParticipant {
    * Phase one.
    *
    * @param limitMs how long the coordinator waits for the vote
+   * @param reported see `PreparedBranches.find`
    */
-  vote(branch: BranchIdentity, limitMs: number, trace?: TraceContext): Promise<CastVote>
+  vote(branch: BranchIdentity, limitMs: number, trace?: TraceContext, reported?: string): Promise<CastVote>
   /** Phase two. Repeats are harmless. */
   decide(branch: BranchIdentity, decision: Decision, trace?: TraceContext): Promise<PhaseTwoResult>
   /**
@@ -57,15 +58,18 @@ export function remoteDatabase({
   readonly name: string
   readonly inDoubt: PreparedBranches
 }): RemoteParticipant {
-  const find = async (branch: BranchIdentity): Promise<{ readonly evidence?: string | undefined } | undefined> => {
-    if (inDoubt.find !== undefined) return inDoubt.find(branch)
+  const find = async (
+    branch: BranchIdentity,
+    reported: string | undefined,
+  ): Promise<{ readonly evidence?: string | undefined } | undefined> => {
+    if (inDoubt.find !== undefined) return inDoubt.find(branch, reported)
     const listed = await inDoubt.list(branch.cluster)
     return listed.some((each) => each.txid === branch.txid && each.branch === branch.branch) ? {} : undefined
   }
   return {
     name,
-    async vote(branch) {
-      const found = await find(branch)
+    async vote(branch, _limitMs, _trace, reported) {
+      const found = await find(branch, reported)
       return { vote: found === undefined ? 'abort' : 'commit', evidence: found?.evidence }
     },
     decide: (branch, decision) => (decision === 'commit' ? inDoubt.commit(branch) : inDoubt.abort(branch)),

@@ -1,4 +1,13 @@
-import { type BranchId, type Clock, hit, type Prng, resendDelayMs, type Timer, type Txid } from '../../base/index.ts'
+import {
+  type BranchId,
+  type Clock,
+  hit,
+  isExecution,
+  type Prng,
+  resendDelayMs,
+  type Timer,
+  type Txid,
+} from '../../base/index.ts'
 import {
   type AbortReason,
   type BranchRecord,
@@ -124,7 +133,7 @@ export class VoteRound {
     const { participants, clock, prng, options } = this.#parts
     // Set the timer first, because a participant in this process may answer before `send` returns.
     this.#resend = clock.after(resendDelayMs(this.#attempts++, prng, options), () => this.#send())
-    for (const { branch, participant } of [...this.#missing.values()]) {
+    for (const { branch, participant, evidence } of [...this.#missing.values()]) {
       if (this.#ended) return
       participants.send(participant, {
         kind: 'prepare',
@@ -132,6 +141,7 @@ export class VoteRound {
         branch,
         participant,
         timeoutMs: this.#timeoutMs,
+        ...(isExecution(branch) && evidence !== undefined && { evidence }),
       })
     }
   }

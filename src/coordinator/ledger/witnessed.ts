@@ -26,10 +26,10 @@ export interface WitnessedBranch {
 // For an execution it keeps the slot. Release 0.5.0 finds no database in an execution's name and writes `undefined`, and replicas must
 // agree on the list. So the database is in the mark, before the table: `3 undefined @stock`. A leader of 0.5.0 ignores such a line.
 
-/** The evidence of an execution, as the log stores it. */
+/** The evidence of an execution, as the log stores it. A new leader passes what it has read there. */
 export function withDatabaseInMark(evidence: string | undefined, database: string): string | undefined {
   const table = witnessTableOf(evidence)
-  return table === undefined
+  return table === undefined || table.split(' ')[0] === `@${database}`
     ? evidence
     : withWitnessMark(withoutWitnessMark(evidence)!, `@${database}${table && ` ${table}`}`)
 }

@@ -76,9 +76,9 @@ export class ConfiguredInstance implements Instance {
 
   #prepare(message: MessageOf<'prepare'>): Promise<void> {
     const { remote, participant, coordinator, registry } = this.#parts
-    const { txid, branch, timeoutMs, trace } = message
+    const { txid, branch, timeoutMs, trace, evidence: reported } = message
     return this.#call(
-      () => remote.vote(this.#identity(message), timeoutMs, trace),
+      () => remote.vote(this.#identity(message), timeoutMs, trace, reported),
       ({ vote, evidence }) => {
         registry.voted(txid, branch, this)
         coordinator.vote(txid, branch, vote, evidence, participant)

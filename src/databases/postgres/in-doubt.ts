@@ -71,9 +71,15 @@ export class PostgresInDoubt implements PreparedBranches {
     return options.isDurable === true ? this.#readDurably(list) : this.#run(list)
   }
 
-  find({ cluster, txid, branch }: BranchIdentity): Promise<{ readonly evidence: string } | undefined> {
+  find(
+    { cluster, txid, branch }: BranchIdentity,
+    reported?: string,
+  ): Promise<{ readonly evidence: string } | undefined> {
+    const gid = makeGid(cluster, txid, branch)
+    if (reported !== undefined)
+      return this.#run(async (run) => ((await isPrepared(run, gid)) ? { evidence: reported } : undefined))
     return this.#readDurably(async (run) => {
-      const found = await findPrepared(run, makeGid(cluster, txid, branch), this.#witness)
+      const found = await findPrepared(run, gid, this.#witness)
       if (found === undefined) return undefined
       const row =
         (await firstRowIfAllowed(run, `SELECT 1${WITH_POSITION}`)) ?? (await run(`SELECT 1${WITH_START_TIME}`)).rows[0]
@@ -156,6 +162,12 @@ async function xactStatus(run: Run, xid: string, noted: string | undefined): Pro
     if (sqlStateOf(error) === '22023') return 'none'
     throw error
   }
+}
+
+/** Reads the function behind `pg_prepared_xacts`, because planning the view's joins costs more than running them. */
+async function isPrepared(run: Run, gid: Gid): Promise<boolean> {
+  const database = '(SELECT oid FROM pg_database WHERE datname = current_database())'
+  return (await run(`SELECT 1 FROM pg_prepared_xact() WHERE gid = '${gid}' AND dbid = ${database}`)).rows.length > 0
 }
 
 /** The branch among the prepared ones, with its full transaction id; undefined when it is not there. */

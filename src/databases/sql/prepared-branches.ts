@@ -69,8 +69,10 @@ export interface PreparedBranches {
   /**
    * The branch if it is prepared, with the evidence that `prepare` would have returned. Without this method, callers
    * use `list`, which returns no evidence.
+   *
+   * @param reported the evidence that `prepare` did return, so the branch was durable then. It spares the work of deriving that again
    */
-  find?(identity: BranchIdentity): Promise<{ readonly evidence: string | undefined } | undefined>
+  find?(identity: BranchIdentity, reported?: string): Promise<{ readonly evidence: string | undefined } | undefined>
   commit(identity: BranchIdentity): Promise<SettleResult>
   abort(identity: BranchIdentity): Promise<SettleResult>
   /**
