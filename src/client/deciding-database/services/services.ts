@@ -1,5 +1,10 @@
 import { type ClusterId, type Gid, isExecution, parseGid, type Txid, waitAtMost } from '../../../base/index.ts'
-import type { BranchIdentity, DecisionRow, PreparedBranch } from '../../../databases/sql/index.ts'
+import {
+  type BranchIdentity,
+  type DecisionRow,
+  type PreparedBranch,
+  ResourceMisconfiguredError,
+} from '../../../databases/sql/index.ts'
 import type { CallerRecovery, CommitStage } from '../../../protocol/index.ts'
 import { DECIDING_CLUSTER } from '../clusters.ts'
 import type { Decider } from '../decider.ts'
@@ -70,8 +75,15 @@ export class Services {
       const owner = identity && owners.get(identity.cluster)
       if (identity === undefined || owner === undefined) return []
       const end: LocatedBranch['end'] = async (verb) => {
-        const { kind } = await service.decide(identity, verb)
-        return { kind: kind === 'done' ? kind : 'unknownGid' }
+        try {
+          const { kind } = await service.decide(identity, verb)
+          return { kind: kind === 'done' ? kind : 'unknownGid' }
+        } catch (error) {
+          // XA lists the branches of other services on the same server too. Once such a branch has ended, this service can't tell how.
+          const isRefusal = error instanceof ResourceMisconfiguredError
+          if (!isRefusal || (await service.list([identity.cluster])).some((each) => each.gid === gid)) throw error
+          return { kind: 'unknownGid' }
+        }
       }
       const isListed = async (): Promise<boolean | undefined> => {
         const answers = await Promise.all(this.#deciders.candidatesFor(owner).map((each) => each.lists(identity)))
