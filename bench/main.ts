@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { benchCatchUp } from './catch-up.ts'
+import { benchCheckout, benchCheckoutLocks } from './checkout.ts'
 import { benchConsole } from './console.ts'
 import { benchConsolePages } from './console-pages.ts'
 import { ONE_DATABASE_ROWS, ROWS } from './costs/rows.ts'
@@ -47,6 +48,8 @@ const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   'round-trips': benchRoundTrips,
   'first-transaction': benchFirstTransaction,
   services: benchServices,
+  checkout: benchCheckout,
+  'checkout-locks': benchCheckoutLocks,
   'key-value': benchKeyValue,
   deadlocks: benchDeadlocks,
   serializable: benchSerializable,
@@ -78,7 +81,7 @@ const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   'peer-locks': benchPeerLocks,
 }
 /** Run only when they are named: they install what they are compared with. */
-const ONLY_NAMED = ['one-database', 'sagas', 'peers', 'peers-mariadb', 'peer-locks']
+const ONLY_NAMED = ['one-database', 'checkout', 'sagas', 'peers', 'peers-mariadb', 'peer-locks']
 /** The options that only some benchmarks take. */
 const TAKEN_BY = {
   only: ['peers', 'peers-mariadb', 'peer-locks'],
@@ -86,7 +89,7 @@ const TAKEN_BY = {
   tenants: ['tenants'],
   replicas: ['tenants'],
   callers: ['costs', 'one-database-costs', 'recovery'],
-  'warm-up': ['costs', 'one-database-costs', 'one-database', 'peers', 'peers-mariadb'],
+  'warm-up': ['costs', 'one-database-costs', 'one-database', 'checkout', 'peers', 'peers-mariadb'],
 }
 
 const KILLS = 100
@@ -105,7 +108,7 @@ Without a name, all benchmarks run except those that install other systems: ${ON
 
   --seconds <n>        measuring time for each figure (default: 5)
   --transactions <n>   transactions in the memory and restart benchmarks (default: 1000000)
-  --kills <n>          kills in failover, logs, in-doubt, recovery, tenant-recovery, shard-kills, shard-upgrade (default: ${KILLS})
+  --kills <n>          kills in failover, logs, in-doubt, recovery, checkout-locks, tenant-recovery, shard-kills, shard-upgrade (default: ${KILLS})
   --tenants <n>        databases in the tenants benchmark, about 4 MB of disk each (default: ${TENANTS})
   --replicas <n>       idle replicas in the tenants benchmark (default: ${REPLICAS})
   --warm-up <n>        transactions before measuring, in ${TAKEN_BY['warm-up'].join(', ')} (default: ${WARM_UP})

@@ -1,9 +1,9 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { txidTimeMs } from '../src/base/index.ts'
 import { resourceFromUrl } from '../src/databases/from-url.ts'
-import type { PreparedBranches } from '../src/databases/sql/index.ts'
+import type { PreparedBranch } from '../src/databases/sql/index.ts'
 import { openAccountsIn } from './lib/accounts.ts'
-import { type Load, startLoad } from './lib/load.ts'
+import { startLoad } from './lib/load.ts'
 import { ms, progress, type Report, report, table } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { startMariadb, startPostgres } from './lib/servers.ts'
@@ -17,7 +17,6 @@ const SURVIVORS = {
 } as const
 
 type Survivor = keyof typeof SURVIVORS
-type Replica = Load<typeof recoveryLoad>
 
 /** The kill comes after one to two of these, so that it falls anywhere between two scans of the survivor. */
 const LOAD_MS = 400
@@ -52,7 +51,12 @@ export async function benchRecovery(run: Run): Promise<Report> {
       const replica = await start(1)
       if (survivor === 'busy') await replica.begin()
       const heldMs: number[] = []
-      while (heldMs.length < run.kills) heldMs.push(...(await killOnce(await start(0), replica, survivor, inDoubt)))
+      const wait = survivor === 'busy' ? undefined : () => replica.wait(survivor === 'transaction')
+      while (heldMs.length < run.kills) {
+        const victim = await start(0)
+        await victim.begin()
+        heldMs.push(...(await killOnce(victim.pid, () => inDoubt.list(), wait)))
+      }
       cases.push({ preparing, survivor, ...spread(heldMs), ...(await replica.finish()) })
       await replica.stop()
     }
@@ -60,21 +64,22 @@ export async function benchRecovery(run: Run): Promise<Report> {
   return reportOf(cases)
 }
 
-/** @returns the time from the kill until the last branch has ended; nothing if the victim left none */
-async function killOnce(
-  victim: Replica,
-  replica: Replica,
-  survivor: Survivor,
-  inDoubt: PreparedBranches,
+/**
+ * @param wait what the survivor does after the kill
+ * @returns the time from the kill until the last branch has ended; nothing if the victim left none
+ */
+export async function killOnce(
+  pid: number,
+  list: () => Promise<readonly PreparedBranch[]>,
+  wait?: () => Promise<void>,
 ): Promise<readonly number[]> {
-  await victim.begin()
   await pause(LOAD_MS * (1 + Math.random()))
   const killedMs = Date.now()
-  process.kill(victim.pid, 'SIGKILL')
-  const waiting = survivor === 'busy' ? undefined : replica.wait(survivor === 'transaction')
+  process.kill(pid, 'SIGKILL')
+  const waiting = wait?.()
   // By then the statements that were on their way have arrived, and the survivor's earlier transactions have ended.
   await pause(LOAD_MS)
-  const left = async () => (await inDoubt.list()).filter(({ txid }) => txidTimeMs(txid) <= killedMs)
+  const left = async () => (await list()).filter(({ txid }) => txidTimeMs(txid) <= killedMs)
   const hasLeftBranches = (await left()).length > 0
   while ((await left()).length > 0) {
     if (Date.now() - killedMs > LOST_MS) throw new Error(`branches are still prepared ${LOST_MS} ms after the kill`)

@@ -11,7 +11,7 @@ import { profileFlags, type Run } from './run.ts'
 export const CLUSTER = 'bench'
 
 /** What differs from three coordinators with all defaults. */
-export interface FleetOptions extends Partial<Pick<CoordinatorsPlan, 'directory' | 'config' | 'configAt'>> {
+export interface FleetOptions extends Partial<Pick<CoordinatorsPlan, 'directory' | 'config' | 'configAt' | 'program'>> {
   readonly members?: number
   /** More flags for Node.js. */
   readonly flags?: readonly string[]
