@@ -23,6 +23,8 @@ const CONTROLS_SHARE = 0.08
 const SUCCESSES_MIN = 60
 /** Without faults, only transactions that overlap can show an anomaly. */
 const FAULTLESS = { successes: 500, rate: 1_000 }
+/** A checkout costs as much as ten transfers, and a killed process needs a free processor to start again. */
+const CHECKOUT_RATE_MAX = 20
 
 export interface Progress {
   /** Replaced by the next line. */
@@ -54,7 +56,7 @@ async function collectIn(
   progress: Progress,
   signal: AbortSignal,
 ): Promise<Results> {
-  const { minutes, rate } = options
+  const { minutes, kills, rate } = options
   const [started, machine] = [new Date(), describeMachine(directory).full]
   const mutant = options.mutant === undefined ? undefined : { name: options.mutant, ...MUTANTS[options.mutant]! }
   progress.print('Packing Concordat, and installing it in a temporary project')
@@ -65,10 +67,12 @@ async function collectIn(
   const servers: Record<string, string> = {}
   const applications = minutes < 1 ? 2 : 3
   const planOf = (scenario: Scenario, share: number): RunPlan => {
-    const plannedMs = minutes * 60_000 * share
+    const plannedMs = scenario.hasServices ? 0 : minutes * 60_000 * share
     progress.update(`${scenario.name}: starting`)
     return {
-      ...{ scenario, installation, applications, rate, plannedMs, signal, rounds: 1 },
+      ...{ scenario, installation, applications, plannedMs, signal, rounds: 1 },
+      rate: scenario.hasServices ? Math.min(rate, CHECKOUT_RATE_MAX) : rate,
+      faultsMin: scenario.hasServices && scenario.control === undefined ? kills : 0,
       seed: options.seed + Math.max(0, RUNS.indexOf(scenario)),
       successes: SUCCESSES_MIN + Math.round(plannedMs / 1_000),
       stem: join(out, scenario.name),
@@ -78,8 +82,9 @@ async function collectIn(
   }
 
   const runs: RunResult[] = []
+  const timed = chosen.filter(({ hasServices }) => !hasServices)
   for (const scenario of chosen) {
-    const run = await runScenario(planOf(scenario, (1 - CONTROLS_SHARE) / chosen.length))
+    const run = await runScenario(planOf(scenario, (1 - CONTROLS_SHARE) / timed.length))
     progress.print(
       `${run.name}: ${verdictOfRun(run)}, with ${run.answers.ok} successes and ${run.faults.length} faults`,
     )

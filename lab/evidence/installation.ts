@@ -59,10 +59,10 @@ function manifestOf(folder: string): { readonly version: string; readonly devDep
   return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
 }
 
-async function bundlePrograms(outdir: string): Promise<void> {
+export async function bundlePrograms(outdir: string, programs: readonly ProgramName[] = PROGRAMS): Promise<void> {
   const { metafile } = await build({
     absWorkingDir: root,
-    entryPoints: PROGRAMS.map((name) => `lab/evidence/application/${name}.ts`),
+    entryPoints: programs.map((name) => `lab/evidence/application/${name}.ts`),
     outdir,
     bundle: true,
     packages: 'external',

@@ -1,4 +1,5 @@
 // What the application processes write down. The checkers know nothing else about them.
+import type { ServiceUrls } from './workloads/checkout-model.ts'
 
 /** What an application process is started with. */
 export interface Order {
@@ -6,6 +7,7 @@ export interface Order {
   readonly urls: readonly string[]
   /** Empty if PostgreSQL decides. */
   readonly coordinators: readonly string[]
+  readonly services: ServiceUrls | undefined
   /** What a control run does instead of using the feature. */
   readonly variant: Variant | undefined
   readonly journal: string
@@ -18,7 +20,7 @@ export interface Order {
   readonly periodUs: number
 }
 
-export type Variant = 'plain commits' | 'no recovery' | 'no isolation level' | 'no key'
+export type Variant = 'plain commits' | 'no recovery' | 'no isolation level' | 'no key' | 'plain calls'
 
 /** The concurrent clients of one process. */
 export const CLIENTS = 4
@@ -31,6 +33,8 @@ export type Command =
   | { readonly kind: 'ask'; readonly txids: readonly string[] }
   /** Begin no more calls, and answer `done` when the running ones have ended. */
   | { readonly kind: 'stop' }
+  /** After `stop`: repeat each of these calls until it succeeds, and answer `done`. */
+  | { readonly kind: 'complete'; readonly inputs: readonly unknown[] }
   /** Ask for outcomes, wait until the outbox is empty, and answer `done`. */
   | { readonly kind: 'finish'; readonly txids: readonly string[] }
 

@@ -16,7 +16,7 @@ export const MUTANTS: Readonly<Record<string, PackageMutant>> = {
   'recovery-rolls-back': {
     mistake: 'recovery rolls back the branches of a dead process even if its transaction has committed',
     run: 'bank',
-    find: 'branch.end(verdict === "committed" ? "commit" : "abort")',
+    find: 'branch.end(isCommitted ? "commit" : "abort")',
     replace: 'branch.end("abort")',
   },
   'no-answer-is-abort': {
@@ -24,6 +24,13 @@ export const MUTANTS: Readonly<Record<string, PackageMutant>> = {
     run: 'bank',
     find: 'if (end.kind === "aborted") return { kind: "aborted", error: votedAbort(',
     replace: 'return { kind: "aborted", error: votedAbort(',
+  },
+  'strays-commit': {
+    mistake:
+      'recovery commits every branch that a committed transaction has in a service, even if its row does not list it',
+    run: 'services',
+    find: 'verdict === "committed" && (branch.isListed === void 0 || await branch.isListed())',
+    replace: 'verdict === "committed"',
   },
   'key-runs-again': {
     mistake: 'a call runs its callback although its idempotency key has been committed',

@@ -4,12 +4,14 @@ import { RUNS } from './scenarios.ts'
 
 const RUN_NAMES = RUNS.map(({ name }) => name)
 const DEFAULT_RATE = 400
+const DEFAULT_KILLS = 300
 
 export const USAGE = `Usage: npm run evidence -- [options]
 
-Packs and installs Concordat, runs three workloads on PostgreSQL and MariaDB under kills, pauses and partitions, and writes a report.
+Packs and installs Concordat, runs four workloads on PostgreSQL, MariaDB and MySQL under kills, pauses and partitions, and writes a report.
 
   --minutes N     the time under load, from 0 to 120 (default 12). Even with 0, each run injects each kind of fault
+  --kills N       the kills of the run "services", which takes about two seconds for each in addition (default ${DEFAULT_KILLS})
   --out DIR       where report.html, results.json, the histories and the logs go (default .tmp/evidence in the repository)
   --json          print the results as JSON
   --seed N        chooses the faults and the operations, from 0 to 16777215 (default: random)
@@ -23,6 +25,7 @@ Exit codes: 0 passed, 1 a violation or an inconclusive run, 2 wrong usage or a f
 
 export interface Options {
   readonly minutes: number
+  readonly kills: number
   readonly seed: number
   readonly rate: number
   readonly runs: readonly string[]
@@ -40,6 +43,7 @@ export function parseOptions(args: readonly string[], randomSeed: number): Optio
     args: [...args],
     options: {
       minutes: text,
+      kills: text,
       seed: text,
       rate: text,
       only: text,
@@ -61,6 +65,7 @@ export function parseOptions(args: readonly string[], randomSeed: number): Optio
   const minutes = numberOf('minutes', values.minutes, 0, 120) ?? 12
   return {
     minutes,
+    kills: numberOf('kills', values.kills, 0, 10_000) ?? DEFAULT_KILLS,
     seed,
     rate: numberOf('rate', values.rate, 10, 10_000) ?? DEFAULT_RATE,
     runs,
@@ -73,8 +78,9 @@ export function parseOptions(args: readonly string[], randomSeed: number): Optio
 }
 
 /** The command that repeats a run with the same plan. */
-export function commandOf({ minutes, seed, rate, runs, mutant }: Options): string {
+export function commandOf({ minutes, kills, seed, rate, runs, mutant }: Options): string {
   const words = ['npm run evidence --', `--minutes ${minutes}`, `--seed ${seed}`]
+  if (kills !== DEFAULT_KILLS) words.push(`--kills ${kills}`)
   if (rate !== DEFAULT_RATE) words.push(`--rate ${rate}`)
   if (RUN_NAMES.some((name) => !runs.includes(name))) words.push(`--only ${runs}`)
   if (mutant !== undefined) words.push(`--mutant ${mutant}`)

@@ -29,7 +29,7 @@ test('a seed determines the faults, which begin with one of each required kind',
   }
 })
 
-test.for(['', '--minutes 0.5 --rate 50 --only bank,list-append', '--mutant key-runs-again --seed 0'])(
+test.for(['', '--minutes 0.5 --kills 9 --rate 50 --only bank,list-append', '--mutant key-runs-again --seed 0'])(
   'the command in the report repeats the options "%s"',
   (given) => {
     const options = parseOptions(given.split(' ').filter(Boolean), 7)

@@ -8,6 +8,7 @@ import type { Answer, Call } from './journal.ts'
 import type { RunResult } from './results.ts'
 import { describeServer, preparedIn } from './system/databases.ts'
 import { InDoubtWatch } from './system/in-doubt.ts'
+import type { Services } from './system/services.ts'
 import { PATIENCE_MS, System, type SystemPlan } from './system/system.ts'
 import { latencyMsOf, longestGapMs, timelineOf } from './timeline.ts'
 import { type Check, check, type Fact, grouped } from './workloads/checks.ts'
@@ -16,12 +17,19 @@ export interface RunPlan extends SystemPlan {
   /** The run goes on beyond `plannedMs` until it has these, and a fault of each kind `rounds` times. */
   readonly successes: number
   readonly rounds: number
+  /** The same for the number of all faults. */
+  readonly faultsMin: number
   onProgress(line: string): void
   onServer(product: string, description: string): void
 }
 
 /** Every replica must succeed this often after a fault. */
 const CALLS_AFTER_FAULT = 5
+/** Each round of faults after the first has these too. */
+const EXTRA_FAULTS = {
+  databases: ['kill', 'kill', 'kill', 'kill-all'],
+  services: ['kill', 'kill-service'],
+} as const
 /** A fault can miss the commits. After this many additional faults, the run ends as inconclusive. */
 const SPARE_FAULTS = 60
 /** `outcome()` is asked about this many answered calls of each kind, and about all others. */
@@ -52,6 +60,7 @@ async function measure(plan: RunPlan, system: System): Promise<RunResult> {
     const term = (await system.fleet?.leader())?.term
     if (term !== undefined) facts.push(['Raft terms, each of which began with an election', term])
     recovered = await settle(plan, system)
+    facts.push(...(system.services?.facts ?? []))
   } catch (error) {
     breakdown = toError(error).message
   }
@@ -97,14 +106,18 @@ async function measure(plan: RunPlan, system: System): Promise<RunResult> {
   }
 }
 
-/** Injects one fault after another. The next waits until every replica succeeds again, but not until recovery is complete. */
+/** Injects one fault after another. The next waits until calls succeed again, but not until recovery is complete. */
 async function attack(plan: RunPlan, system: System, faults: InjectedFault[]): Promise<void> {
-  const { scenario, seed, plannedMs, signal, successes, rounds } = plan
-  const { applications } = system
-  const succeedAgain = () => system.until('every replica succeeds', applications.progressBy(CALLS_AFTER_FAULT))
+  const { scenario, seed, plannedMs, signal, successes, rounds, faultsMin } = plan
+  const { applications, services } = system
+  // With services, the next kill may come while earlier victims are still starting.
+  const succeedAgain = () =>
+    services === undefined
+      ? system.until('every replica succeeds', applications.progressBy(CALLS_AFTER_FAULT))
+      : system.until('a replica succeeds', applications.progressBy(1, 'some'))
   const isComplete = (): boolean =>
     scenario.faults.every((kind) => faults.filter((fault) => fault.kind === kind && fault.hasHit).length >= rounds)
-  const extra = scenario.control === undefined ? (['kill', 'kill', 'kill', 'kill-all'] as const) : []
+  const extra = scenario.control === undefined ? EXTRA_FAULTS[services ? 'services' : 'databases'] : []
   let spare = scenario.faults.length * rounds + SPARE_FAULTS
 
   await succeedAgain()
@@ -114,10 +127,12 @@ async function attack(plan: RunPlan, system: System, faults: InjectedFault[]): P
     extra,
     applications: plan.applications,
     plannedMs,
+    // A control with plain calls prepares nothing.
+    hasServices: services !== undefined && scenario.control === undefined,
   })) {
     await pause(fault.calmMs, undefined, { signal })
-    if (system.nowMs() >= plannedMs && (isComplete() || spare-- === 0)) break
-    faults.push(await inject(fault, system))
+    if (system.nowMs() >= plannedMs && faults.length >= faultsMin && (isComplete() || spare-- === 0)) break
+    faults.push(await inject({ ...fault, slot: applications.workingSlot(fault.slot) }, system))
     await succeedAgain()
     plan.onProgress(`${applications.succeeded} successes, ${faults.length} faults, the last: ${FAULTS[fault.kind]}`)
   }
@@ -131,6 +146,7 @@ async function settle({ scenario }: RunPlan, system: System): Promise<Check> {
   const listPrepared = async (): Promise<string[]> => (await Promise.all(databases.map(preparedIn))).flat()
   for (const slot of applications.slots) applications.command(slot, { kind: 'stop' })
   await system.until('the running calls have ended', () => applications.isDone)
+  if (system.services !== undefined) await completeRequests(system, system.services)
 
   const dueMs = system.nowMs() + (scenario.control?.variant === 'no recovery' ? 0 : PATIENCE_MS)
   let left: string[]
@@ -152,4 +168,16 @@ async function settle({ scenario }: RunPlan, system: System): Promise<Check> {
     databases.length,
     left.map((branch) => `The branch ${branch} is still prepared.`),
   )
+}
+
+/** Lets one replica repeat the requests that have no result, as their clients would. Then each must have taken effect. */
+async function completeRequests(system: System, services: Services): Promise<void> {
+  const { applications } = system
+  const { calls } = applications.journal()
+  const inputsOf = (some: readonly Call[]): Set<unknown> => new Set(some.map(({ input }) => input))
+  const inputs = [...inputsOf(calls).difference(inputsOf(calls.filter(({ answer }) => answer === 'ok')))]
+  await system.until('the services listen', () => services.isListening)
+  await services.calm()
+  applications.command(0, { kind: 'complete', inputs })
+  await system.until('every request has a result', () => applications.isDone)
 }

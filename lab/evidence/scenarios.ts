@@ -1,9 +1,9 @@
 import type { FaultKind } from './faults/plan.ts'
 import type { Variant } from './journal.ts'
 import type { CheckName } from './workloads/checks.ts'
-import { BANK, EXACTLY_ONCE, LIST_APPEND, type Workload } from './workloads/workloads.ts'
+import { BANK, CHECKOUTS, EXACTLY_ONCE, LIST_APPEND, type Workload } from './workloads/workloads.ts'
 
-export const PROGRAMS = ['bank', 'bank-by-hand', 'list-append', 'exactly-once'] as const
+export const PROGRAMS = ['bank', 'bank-by-hand', 'list-append', 'exactly-once', 'checkout', 'checkout-service'] as const
 export type ProgramName = (typeof PROGRAMS)[number]
 
 export interface Scenario {
@@ -14,6 +14,8 @@ export interface Scenario {
   readonly workload: Workload
   readonly program: ProgramName
   readonly hasFleet?: boolean
+  /** Such a run has four databases, and lasts for a number of kills instead of a time. */
+  readonly hasServices?: boolean
   /** A run that has not injected each of these is inconclusive. */
   readonly faults: readonly FaultKind[]
   /** A control is wrong on purpose, to show that the checkers notice. */
@@ -60,6 +62,16 @@ export const RUNS: readonly Scenario[] = [
     program: 'exactly-once',
     faults: COMMON,
   },
+  {
+    name: 'services',
+    title: 'Checkouts over three services, deciding database',
+    description:
+      'Each checkout has an idempotency key, writes to the deciding PostgreSQL database, and calls `stock` on MariaDB and `payments` on PostgreSQL, which calls `ledger` on MySQL, or on MariaDB if MySQL is not installed. One in ten first makes an optional call that fails after the ledger has prepared, and one in ten throws at the end. Each service has two replicas behind a round-robin proxy, which repeats requests and drops responses. At the end, every request without a result is repeated until it succeeds.',
+    workload: CHECKOUTS,
+    program: 'checkout',
+    hasServices: true,
+    faults: ['kill', 'kill-service', 'crash-database'],
+  },
 ]
 
 export const CONTROLS: readonly Scenario[] = [
@@ -102,6 +114,17 @@ export const CONTROLS: readonly Scenario[] = [
     program: 'exactly-once',
     faults: ['kill'],
     control: { variant: 'no key', mustFail: ['once', 'result', 'delivered', 'deduplicated', 'withheld'] },
+  },
+  {
+    name: 'control-plain-calls',
+    title: 'Checkouts with plain calls',
+    description:
+      'The checkouts have their keys, but call the services without a ticket, so each call commits by itself.',
+    workload: CHECKOUTS,
+    program: 'checkout',
+    hasServices: true,
+    faults: ['kill'],
+    control: { variant: 'plain calls', mustFail: ['checkouts'] },
   },
 ]
 

@@ -18,7 +18,7 @@ async function evidence(exitCode: number, ...args: readonly string[]) {
   program()
   const out = testFolder()
   const main = ['lab/evidence/main.ts']
-  const smallest = ['--minutes=0', '--rate=20', `--seed=${SEED}`, '--json', `--out=${out}`]
+  const smallest = ['--minutes=0', '--kills=0', '--rate=20', `--seed=${SEED}`, '--json', `--out=${out}`]
   const stdout = await TestProcess.node([...main, ...smallest, ...args], {
     env: { ...env, TMPDIR: fastFolder() },
   }).outputAt(exitCode)
@@ -27,8 +27,9 @@ async function evidence(exitCode: number, ...args: readonly string[]) {
 }
 
 test('the smallest run of npm run evidence passes, rejects its controls, and writes its report', NEEDS, async () => {
-  // Successive commits take different runs. The long run takes all.
-  const chosen = Array.from({ length: amount(1, RUNS.length) }, (_, at) => RUNS[(SEED + at) % RUNS.length]!)
+  // Successive commits take different runs. The long run takes all. The services have a test of their own.
+  const runs = RUNS.filter(({ hasServices }) => amount(0, 1) === 1 || !hasServices)
+  const chosen = Array.from({ length: amount(1, runs.length) }, (_, at) => runs[(SEED + at) % runs.length]!)
   const { results, report, files } = await evidence(0, `--only=${chosen.map(({ name }) => name)}`)
   expect(results.verdict).toBe('passed')
   expect(results.controls.map(({ name }) => name)).toEqual(controlsFor(chosen).map(({ name }) => name))

@@ -45,15 +45,29 @@ export function work<Input>(program: Program<Input>): void {
       period = Math.max(period, Math.floor(elapsedUs() / order.periodUs))
       const earlyMs = (period * order.periodUs - elapsedUs()) / 1_000
       if (earlyMs > 0) await pause(earlyMs)
-      const input = program.plan(client, period)
-      note({ type: 'invoke', client, input })
-      try {
-        note({ type: 'ok', client, output: await program.perform(input, client) })
-        succeeded += 1
-      } catch (error) {
-        note({ client, ...classified(error) })
-      }
+      await call(client, program.plan(client, period))
     }
+  }
+
+  /** @returns whether it has succeeded */
+  async function call(client: number, input: Input): Promise<boolean> {
+    note({ type: 'invoke', client, input })
+    try {
+      note({ type: 'ok', client, output: await program.perform(input, client) })
+      succeeded += 1
+      return true
+    } catch (error) {
+      note({ client, ...classified(error) })
+      return false
+    }
+  }
+
+  async function complete(inputs: readonly Input[]): Promise<void> {
+    const shared = inputs.values()
+    const runOne = async (_: unknown, client: number): Promise<void> => {
+      for (const input of shared) while (!(await call(client, input))) await pause(PROGRESS_MS)
+    }
+    await Promise.all(Array.from({ length: CLIENTS }, runOne))
   }
 
   async function ask(txid: string, waitMs: number): Promise<void> {
@@ -65,6 +79,7 @@ export function work<Input>(program: Program<Input>): void {
     if (command.kind === 'ask') return void Promise.all(command.txids.map((txid) => ask(txid, ASK_MS)))
     isWorking = false
     await clients
+    if (command.kind === 'complete') await complete(command.inputs as readonly Input[])
     if (command.kind === 'finish') {
       for (const txid of command.txids) await ask(txid, 0)
       await program.drain?.()

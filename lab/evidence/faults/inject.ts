@@ -6,6 +6,7 @@ import type { Database } from '../../../test/isolation/database.support.ts'
 import { applicationName } from '../system/applications.ts'
 import { crash } from '../system/databases.ts'
 import type { System } from '../system/system.ts'
+import { OWNERS, SERVICES, type ServiceName } from '../workloads/checkout-model.ts'
 import type { FaultKind, PlannedFault } from './plan.ts'
 
 export interface InjectedFault {
@@ -28,15 +29,17 @@ const AIM_MS_MAX = 5_000
 /** Waits for the fault's moment, starts the fault, and ends it. */
 export async function inject(fault: PlannedFault, system: System): Promise<InjectedFault> {
   const { statement, to } = fault.moment
-  const sender = applicationName(fault.slot)
+  const isOfService = SERVICES.some((name) => name === to)
+  const isAimedAt = (from: string, server: string): boolean =>
+    isOfService ? from.startsWith(to) : from === applicationName(fault.slot) && server === to
   const leader = fault.kind.endsWith('leader') ? await system.leader() : undefined
   return new Promise((resolve, reject) => {
     // Synchronous, so that the fault has begun before the proxy passes the statement on.
-    const start = (moment?: string): void => {
+    const start = (moment?: string, sender?: string): void => {
       clearTimeout(timer)
       system.network.arm(undefined)
       const fromMs = system.nowMs()
-      strike(fault, system, leader).then(
+      strike(fault, system, leader, sender).then(
         ({ what, hasHit = true }) =>
           resolve({
             kind: fault.kind,
@@ -52,15 +55,20 @@ export async function inject(fault: PlannedFault, system: System): Promise<Injec
     const timer = setTimeout(start, statement === undefined ? 0 : AIM_MS_MAX)
     if (statement === undefined) return
     system.network.arm({
-      matches: (from, server, step) => from === sender && server === to && step === statement,
-      fire: () => start(`${statement} to ${to}`),
+      matches: (from, server, step) => isAimedAt(from, server) && step === statement,
+      fire: (from) => start(isOfService ? `${statement} of ${from}` : `${statement} to ${to}`, from),
     })
   })
 }
 
-async function strike(fault: PlannedFault, system: System, leader: ServerProcess | undefined): Promise<Effect> {
+async function strike(
+  fault: PlannedFault,
+  system: System,
+  leader: ServerProcess | undefined,
+  sender: string | undefined,
+): Promise<Effect> {
   const { kind, slot, moment } = fault
-  const { applications, databases, network, fleet, signal } = system
+  const { applications, databases, network, fleet, services, signal } = system
   const application = applications.processAt(slot)
   const last = (): Promise<void> => pause(fault.durationMs, undefined, { signal })
   const healed = async (what: string): Promise<Effect> => {
@@ -96,6 +104,21 @@ async function strike(fault: PlannedFault, system: System, leader: ServerProcess
       return crashAndRestart(databases[0]!)
     case 'crash-mariadb':
       return crashAndRestart(databases[1]!)
+    case 'kill-service': {
+      // If the caller is committing, the victim is a replica that it may ask next.
+      const replicas = services!.replicas.filter(({ port }) => port !== undefined)
+      const replica =
+        replicas.find(({ process }) => process.name === sender) ?? replicas[fault.durationMs % replicas.length]!
+      await services!.kill(replica)
+      await last()
+      replica.process.start()
+      return { what: replica.process.name }
+    }
+    case 'crash-database': {
+      const at = moment.to === 'PostgreSQL' ? 0 : OWNERS.indexOf(moment.to as ServiceName)
+      const { what } = await crashAndRestart(databases[at]!)
+      return { what: `${what} of ${OWNERS[at]}` }
+    }
     case 'kill-leader':
       await leader!.kill()
       await last()

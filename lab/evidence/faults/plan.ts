@@ -1,5 +1,6 @@
 import { Prng } from '../../../src/base/index.ts'
 import type { CommitStep } from '../system/commit-reader.ts'
+import { SERVICES, type ServiceName } from '../workloads/checkout-model.ts'
 
 export const FAULTS = {
   kill: 'kill -9 application',
@@ -7,6 +8,8 @@ export const FAULTS = {
   partition: 'partition application',
   'crash-postgres': 'kill -9 PostgreSQL',
   'crash-mariadb': 'kill -9 MariaDB',
+  'kill-service': 'kill -9 service',
+  'crash-database': 'kill -9 database',
   'kill-leader': 'kill -9 leader',
   'pause-leader': 'pause leader',
   'partition-leader': 'partition leader',
@@ -18,7 +21,8 @@ export type FaultKind = keyof typeof FAULTS
 /** A statement of an application that starts a fault. The commit is a small part of the time, and random moments would mostly miss it. */
 export interface Moment {
   readonly statement: CommitStep | undefined
-  readonly to: 'PostgreSQL' | 'MariaDB'
+  /** With a service, any replica of it sends the statement to its database. */
+  readonly to: 'PostgreSQL' | 'MariaDB' | ServiceName
 }
 
 export interface PlannedFault {
@@ -44,6 +48,7 @@ export interface FaultPlan {
   readonly applications: number
   /** Short runs have short faults. */
   readonly plannedMs: number
+  readonly hasServices?: boolean
 }
 
 const MOMENTS: readonly Moment[] = [
@@ -51,6 +56,11 @@ const MOMENTS: readonly Moment[] = [
   { statement: 'PREPARE', to: 'MariaDB' },
   { statement: 'COMMIT', to: 'MariaDB' },
   { statement: undefined, to: 'PostgreSQL' },
+]
+const SERVICE_MOMENTS: readonly Moment[] = [
+  ...SERVICES.flatMap((to) => (['PREPARE', 'COMMIT'] as const).map((statement) => ({ statement, to }))),
+  { statement: 'COMMIT', to: 'PostgreSQL' },
+  { statement: 'COMMIT', to: 'PostgreSQL' },
 ]
 const PARTITIONS = [
   { holds: 'replies', end: 'reset' },
@@ -69,6 +79,7 @@ export function* plannedFaults({
   extra,
   applications,
   plannedMs,
+  hasServices,
 }: FaultPlan): Generator<PlannedFault, void> {
   const prng = new Prng(seed)
   const counts = new Map<FaultKind, number>()
@@ -82,10 +93,12 @@ export function* plannedFaults({
       yield {
         kind,
         // When an application sends COMMIT, the leader has done its part.
-        moment: choose(kind.endsWith('leader') ? MOMENTS.slice(1) : MOMENTS),
+        moment: choose(hasServices ? SERVICE_MOMENTS : kind.endsWith('leader') ? MOMENTS.slice(1) : MOMENTS),
         slot: prng.below(applications),
         lagMs: prng.below(4),
-        durationMs: /pause|partition/.test(kind) ? stallMs + prng.below(300) : prng.between(100, 800),
+        durationMs: /pause|partition/.test(kind)
+          ? stallMs + prng.below(300)
+          : prng.between(100, hasServices ? 300 : 800),
         ...choose(PARTITIONS),
         calmMs: Math.min(prng.between(200, 1_500), plannedMs / 20),
       }

@@ -24,10 +24,10 @@ export interface ReportedPromise extends Coverage {
 
 const COVERAGE: Readonly<Record<string, Coverage>> = {
   P1: {
-    checks: ['atomic', 'balanced'],
+    checks: ['atomic', 'balanced', 'checkouts'],
     attack:
-      'At the moment when a PREPARE or a COMMIT is sent, an application or the leader is killed, paused or cut off, or a database is killed.',
-    gap: 'Services, key-value stores and operators’ overrides do not take part.',
+      'At the moment when a PREPARE or a COMMIT is sent, an application or the leader is killed, paused or cut off, or a database or a service is killed. Calls to services are repeated, and lose their responses.',
+    gap: 'Services with their own commit logic, key-value stores and operators’ overrides do not take part.',
   },
   P2: {
     checks: ['outcomes'],
@@ -44,7 +44,7 @@ const COVERAGE: Readonly<Record<string, Coverage>> = {
   P4: {
     checks: ['atomic', 'durable'],
     attack: 'The databases are killed while they hold prepared branches, which must still commit after the restart.',
-    gap: 'Services and key-value stores do not take part.',
+    gap: 'Services with their own commit logic and key-value stores do not take part.',
   },
   P5: {
     checks: ['recovered', 'outcomes'],

@@ -61,6 +61,9 @@ export function manualSection(results: Results): string {
     '|---|--:|--:|--:|--:|',
     ...rows,
     '',
-    `${['Concordat', 'PostgreSQL', 'MariaDB'].map(release).join(', ')}; ${versions.Machine}.`,
+    `${['Concordat', 'PostgreSQL', 'MariaDB', 'MySQL']
+      .filter((name) => name in versions)
+      .map(release)
+      .join(', ')}; ${versions.Machine}.`,
   ].join('\n')
 }

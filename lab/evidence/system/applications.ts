@@ -10,7 +10,8 @@ const TAIL_BYTES = 16_384
 export const applicationName = (slot: number): string => `application ${slot + 1}`
 
 export interface ApplicationsPlan {
-  readonly program: string
+  /** Node's flags, and the program. */
+  readonly program: readonly string[]
   readonly directory: string
   readonly logFile: string
   /** For each slot. */
@@ -61,7 +62,13 @@ export class Applications {
       if (progress === 'done') replica.commandsOpen -= 1
       else replica.succeeded += progress
     }
-    const plan = { args: [program, JSON.stringify(own)], env: PLAIN_ENVIRONMENT, logFile, onMessage, onUnexpectedEnd }
+    const plan = {
+      args: [...program, JSON.stringify(own)],
+      env: PLAIN_ENVIRONMENT,
+      logFile,
+      onMessage,
+      onUnexpectedEnd,
+    }
     const replica = {
       process: new ServerProcess({ name: applicationName(slot), ...plan }),
       journal,
@@ -73,10 +80,15 @@ export class Applications {
     replica.process.start()
   }
 
-  /** @returns a test of whether each process has had `calls` more successes */
-  progressBy(calls: number): () => boolean {
+  /** @returns a test of whether every process, or some process, has had `calls` more successes */
+  progressBy(calls: number, which: 'every' | 'some' = 'every'): () => boolean {
     const goals = this.#current.map(({ succeeded }) => succeeded + calls)
-    return () => this.#current.every(({ succeeded }, slot) => succeeded >= goals[slot]!)
+    return () => this.#current[which](({ succeeded }, slot) => succeeded >= goals[slot]!)
+  }
+
+  /** The preferred slot, unless its process is still starting and another is not. */
+  workingSlot(preferred: number): number {
+    return [preferred, ...this.slots].find((slot) => this.#current[slot]!.succeeded > 0) ?? preferred
   }
 
   command(slot: number, command: Command): void {

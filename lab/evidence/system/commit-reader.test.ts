@@ -22,3 +22,9 @@ test('a COMMIT is recognized by the name of its prepared statement, and only aft
   const steps = requests.map((messages) => reader.read(Buffer.concat(messages)) ?? '')
   expect(steps).toEqual(['', '', 'COMMIT', '', '', 'PREPARE', 'COMMIT'])
 })
+
+test('a rollback to a savepoint does not end the transaction', () => {
+  const reader = new CommitReader(false)
+  const requests = ['UPDATE accounts SET balance = 0', 'ROLLBACK TO SAVEPOINT a', "XA PREPARE 'a'"]
+  expect(requests.map((sql) => reader.read(Buffer.from(sql)))).toEqual([undefined, undefined, 'PREPARE'])
+})

@@ -17,7 +17,7 @@ export class CommitReader {
   read(request: Buffer): CommitStep | undefined {
     const sql = this.#isPostgres ? this.#executedBy(request) : request.toString('latin1')
     const hasWork = this.#hasWork || WORKLOAD_TABLE.test(sql)
-    this.#hasWork = hasWork && !/COMMIT\b|ROLLBACK|PREPARE /.test(sql)
+    this.#hasWork = hasWork && !/COMMIT\b|ROLLBACK(?! TO)|PREPARE /.test(sql)
     if (/XA COMMIT|COMMIT PREPARED '(?!concordat-helper)/.test(sql) || (hasWork && /COMMIT\b/.test(sql)))
       return 'COMMIT'
     return hasWork && /XA PREPARE|PREPARE TRANSACTION/.test(sql) ? 'PREPARE' : undefined

@@ -19,7 +19,7 @@ interface Connection {
 
 interface Trigger {
   matches(from: string, to: string, step: CommitStep): boolean
-  fire(): void
+  fire(from: string): void
 }
 
 /**
@@ -86,7 +86,7 @@ export class Network {
       const [trigger, step] = [this.#trigger, reader.read(request)]
       if (step === undefined || trigger?.matches(connection.from, to, step) !== true) return
       this.#trigger = undefined
-      trigger.fire()
+      trigger.fire(connection.from)
     })
     this.#relay(connection, client, server, 'request')
     this.#relay(connection, server, client, 'reply')

@@ -1,8 +1,8 @@
 import { appendFileSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { LocalServers } from '../../../src/demo/local-databases/index.ts'
+import { findMysql, LocalServers } from '../../../src/demo/local-databases/index.ts'
 import { type Coordinators, type ServerProcess, until } from '../../../src/demo/local-fleet/index.ts'
-import { type Database, startDatabase } from '../../../test/isolation/database.support.ts'
+import { type Database, type Product, startDatabase } from '../../../test/isolation/database.support.ts'
 import { nowUs } from '../../../test/list-append/plan.ts'
 import type { Installation } from '../installation.ts'
 import { CLIENTS } from '../journal.ts'
@@ -12,13 +12,14 @@ import { Applications, applicationName } from './applications.ts'
 import { urlsFor } from './databases.ts'
 import { createFleet } from './fleet.ts'
 import { Network } from './network.ts'
+import { Services } from './services.ts'
 
 /** How long the system may fail to do what it should. Generous, because the machine may be busy. */
 export const PATIENCE_MS = 120_000
 
 export interface SystemPlan {
   readonly scenario: Scenario
-  readonly installation: Installation
+  readonly installation: Pick<Installation, 'directory' | 'command' | 'programOf'>
   readonly applications: number
   /** The most calls per second of all clients together. */
   readonly rate: number
@@ -34,6 +35,7 @@ export class System {
   readonly network = new Network()
   readonly databases: Database[] = []
   readonly signal: AbortSignal
+  readonly services: Services | undefined
   fleet: Coordinators | undefined
   readonly #plan: SystemPlan
   readonly #servers = new LocalServers()
@@ -44,6 +46,7 @@ export class System {
   constructor(plan: SystemPlan) {
     this.#plan = plan
     this.signal = plan.signal
+    this.services = plan.scenario.hasServices ? new Services() : undefined
   }
 
   get applications(): Applications {
@@ -58,12 +61,13 @@ export class System {
   async start(): Promise<void> {
     const { scenario, installation, applications, rate, seed, plannedMs, stem } = this.#plan
     const { databases, network } = this
-    for (const [index, product] of PRODUCTS.entries()) {
-      this.signal.throwIfAborted()
-      const database = await startDatabase(this.#servers, product, { name: 'harness' })
-      databases.push(database)
+    this.signal.throwIfAborted()
+    const starts = productsOf(scenario).map((product) => startDatabase(this.#servers, product, { name: 'harness' }))
+    // Those that have started must be closed, even if another has failed.
+    for (const start of await Promise.allSettled(starts)) if (start.status === 'fulfilled') databases.push(start.value)
+    await Promise.all(starts)
+    for (const [index, database] of databases.entries())
       for (const sql of scenario.workload.schema(index, plannedMs)) await database.direct(sql)
-    }
     const directory = mkdtempSync(join(installation.directory, 'run-'))
     const onUnexpectedEnd = (line: string): void => {
       this.#unexpectedEnd ??= line
@@ -75,17 +79,32 @@ export class System {
     }
     const names = Array.from({ length: applications }, (_, slot) => applicationName(slot))
     const urls = await Promise.all(names.map((name) => urlsFor(name, databases, network)))
+    const [logFile, variant] = [`${stem}.log`, scenario.control?.variant]
+    writeFileSync(logFile, '')
+    // With services, a process lives for a few seconds, so V8's optimizing compilers cost more time than they save.
+    const flags = scenario.hasServices ? ['--no-opt', '--no-maglev'] : []
+    const program = [...flags, installation.programOf('checkout-service')]
+    const services = await this.services?.start({
+      program,
+      logFile,
+      databases,
+      network,
+      seed,
+      variant,
+      onUnexpectedEnd,
+    })
+    await this.until('the services listen', () => this.services?.isListening !== false)
     this.#startUs = nowUs()
-    writeFileSync(`${stem}.log`, '')
     this.#applications = new Applications({
-      program: installation.programOf(scenario.program),
+      program: [...flags, installation.programOf(scenario.program)],
       directory,
-      logFile: `${stem}.log`,
+      logFile,
       urls,
       onUnexpectedEnd,
       order: {
         coordinators: this.fleet?.addresses ?? [],
-        variant: scenario.control?.variant,
+        services,
+        variant,
         seed,
         startUs: this.#startUs,
         periodUs: (applications * CLIENTS * 1e6) / rate,
@@ -119,10 +138,15 @@ export class System {
 
   async close(): Promise<void> {
     await this.killProcesses()
+    await this.services?.close()
     this.network.close()
     await Promise.all(this.databases.map((database) => database.close()))
     await this.#servers.close()
     for (const { name, log } of this.fleet?.processes ?? [])
       appendFileSync(`${this.#plan.stem}.log`, `--- ${name}\n${log}`)
   }
+}
+
+function productsOf({ hasServices }: Scenario): readonly Product[] {
+  return hasServices ? [...PRODUCTS, 'PostgreSQL', findMysql() === undefined ? 'MariaDB' : 'MySQL'] : PRODUCTS
 }

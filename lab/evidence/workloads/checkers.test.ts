@@ -3,6 +3,7 @@ import type { Operation } from '../../history/index.ts'
 import { type Answer, type Call, CLIENTS, mergeJournals, parseEntries, ROLLED_BACK } from '../journal.ts'
 import { ACCOUNTS, type Books, OPENING_BALANCE, type Transfer } from './bank-model.ts'
 import { checkBank } from './check-bank.ts'
+import { checkCheckouts } from './check-checkouts.ts'
 import { checkExactlyOnce } from './check-exactly-once.ts'
 import { checkLists, historyOf, type ListCall } from './check-lists.ts'
 import type { Audit } from './checks.ts'
@@ -115,3 +116,16 @@ test.for([
     expect(violated(checkLists(historyOf(calls, final.length > 0 ? read(final) : [])))).toBe(checks)
   },
 )
+
+test.for([
+  ['nothing is wrong', ['a'], ['a'], 1, ''],
+  ['a database lacks it', ['a'], [], 1, 'checkouts'],
+  ['a call took effect twice', ['a'], ['a', 'a'], 1, 'checkouts'],
+  ['a database has another execution', ['a'], ['b'], 1, 'checkouts'],
+  ['two executions were returned', ['a', 'b'], ['a'], 1, 'checkouts'],
+  ['an item was taken twice', ['a'], ['a'], 2, 'checkouts'],
+] as const)('the checker of checkouts notices if %s', ([, returned, inLedger, taken, expected]) => {
+  const calls = returned.map((output) => ({ client: 0, input: 'r', startUs: 0, answer: 'ok' as const, output }))
+  const executions = [['a'], ['a'], ['a'], inLedger].map((ids) => ids.map((id) => ({ id, request: 'r' })))
+  expect(violated(checkCheckouts({ calls, outcomes: [], redeliveries: 0 }, { executions, taken }))).toBe(expected)
+})

@@ -12,6 +12,7 @@ export const CHECKS = {
   delivered: { claim: 'The message of a committed transaction is processed', unit: 'committed messages' },
   deduplicated: { claim: 'No message is processed twice', unit: 'redelivered messages' },
   withheld: { claim: 'No message of an aborted transaction is processed', unit: 'rollbacks after a send' },
+  checkouts: { claim: 'A checkout takes effect exactly once in every database', unit: 'checkouts' },
 } as const
 
 export type CheckName = keyof typeof CHECKS

@@ -6,14 +6,16 @@ import { ednLines, type Operation } from '../../history/index.ts'
 import type { Journal } from '../journal.ts'
 import { ACCOUNTS, type Books, OPENING_BALANCE, type Transfer } from './bank-model.ts'
 import { checkBank } from './check-bank.ts'
+import { checkCheckouts } from './check-checkouts.ts'
 import { checkExactlyOnce } from './check-exactly-once.ts'
 import { checkLists, historyOf, type ListCall } from './check-lists.ts'
+import { ITEMS, OWNERS } from './checkout-model.ts'
 import type { Audit, CheckName } from './checks.ts'
 
 /** The side of a workload that the harness runs. It reads and writes the databases with the drivers alone. */
 export interface Workload {
   readonly checks: readonly CheckName[]
-  /** @param index 0 for PostgreSQL, 1 for MariaDB */
+  /** @param index 0 for PostgreSQL, 1 for MariaDB; with services, that of the database's owner */
   schema(index: number, plannedMs: number): readonly string[]
   /** @param stem the path, without an extension, of files that a reader may want to check with other tools */
   audit(journal: Journal, databases: readonly Database[], stem: string): Promise<Audit>
@@ -68,10 +70,35 @@ export const EXACTLY_ONCE: Workload = {
     ...(index === 1 ? ['CREATE TABLE deliveries (execution varchar(40) NOT NULL)'] : []),
   ],
   async audit(journal, databases) {
-    const rows = await Promise.all(databases.map(({ direct }) => direct('SELECT * FROM executions')))
     return checkExactlyOnce(journal as Journal<string, string>, {
-      executions: rows.map((each) => each.map(({ id, request }) => ({ id: String(id), request: String(request) }))),
+      executions: await Promise.all(databases.map(executionsIn)),
       deliveries: (await databases[1]!.direct('SELECT * FROM deliveries')).map(({ execution }) => String(execution)),
     })
   },
+}
+
+export const CHECKOUTS: Workload = {
+  checks: ['checkouts'],
+  // Without a primary key, because a repeated call has the same id.
+  schema: (index) => [
+    'CREATE TABLE executions (id varchar(40) NOT NULL, request varchar(40) NOT NULL)',
+    ...(OWNERS[index] === 'stock'
+      ? [
+          'CREATE TABLE items (id int PRIMARY KEY, taken int NOT NULL)',
+          `INSERT INTO items VALUES ${range(ITEMS).map((id) => `(${id}, 0)`)}`,
+        ]
+      : []),
+  ],
+  async audit(journal, databases) {
+    const [items] = await databases[OWNERS.indexOf('stock')]!.direct('SELECT sum(taken) AS taken FROM items')
+    return checkCheckouts(journal as Journal<string, string>, {
+      executions: await Promise.all(databases.map(executionsIn)),
+      taken: Number(items?.taken),
+    })
+  },
+}
+
+async function executionsIn({ direct }: Database): Promise<{ id: string; request: string }[]> {
+  const rows = await direct('SELECT * FROM executions')
+  return rows.map(({ id, request }) => ({ id: String(id), request: String(request) }))
 }
