@@ -111,6 +111,9 @@ test('the examples of the guide to tenants and shards move money', { tags: ['slo
 
 test('the example tests of the testing guide pass', { tags: ['slow'] }, async () => {
   const env = { TEST_DATABASE_URL: (await testServers().startPostgres()).url() }
-  const tests = TestProcess.node(['--test', '--test-reporter=tap', 'trips.test.mjs'], { cwd: projectOfGuides(), env })
-  expect(await tests.outputAt(0)).toContain('# pass 3\n')
+  const tests = TestProcess.node(['--test', '--test-reporter=tap', '--test-concurrency=1'], {
+    cwd: projectOfGuides(),
+    env,
+  })
+  expect(await tests.outputAt(0)).toContain('# pass 4\n')
 })

@@ -1,0 +1,1 @@
+export { type FakeCall, type FakeService, type FakeServiceOptions, fakeService } from './fake-service.ts'
