@@ -3,7 +3,8 @@
     CLUSTER=trips NAME=payments DATABASE=./payments.db TOKEN=… PORT=8090 python3 payments.py
 
 It keeps accounts in SQLite. SECRET=… instead of TOKEN expects signed requests. Any number of these processes may share one
-database: each process finds every branch. docs/guides/services.md in the repository explains the protocol.
+database: each process finds every branch. With CLUSTER=decide-in it serves applications that have a deciding database instead of
+coordinators. docs/guides/services.md in the repository explains the protocol.
 """
 
 import hmac

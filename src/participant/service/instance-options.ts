@@ -12,7 +12,7 @@ export interface InstanceOptions<Sql = undefined> extends ServiceHandlers<Sql> {
    * _ -`.
    */
   readonly name: string
-  /** The fleet's cluster id. A journal belongs to one fleet. */
+  /** The fleet's cluster id, or over HTTP `decide-in` for applications with a single deciding database. A journal belongs to one cluster. */
   readonly cluster: string
   /**
    * Where votes are stored. Either the path of this instance's own directory, on a durable disk and the same after each
