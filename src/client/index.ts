@@ -31,6 +31,7 @@ export { Decisions, holderOfClaim, type Verdict } from './deciding-database/deci
 export { DEFAULT_DECISION_TABLE, type DecidingDatabaseOptions } from './deciding-database/options.ts'
 export { RECOVERY_CHANNEL, type RecoveryStatus } from './deciding-database/recovery.ts'
 export { clusterIn, placesIn } from './deciding-database/row-names.ts'
+export { RemoteService, type ServiceSettings } from './deciding-database/services/remote-service.ts'
 export {
   type ComparedDatabase,
   type Comparison,

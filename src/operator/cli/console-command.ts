@@ -46,7 +46,7 @@ export function addConsoleCommand(program: Command): void {
     )
     .argument(
       '[urls...]',
-      `databases, as [NAME=]postgres://…, mysql://… or mongodb://…; or one gateway (default: ${DEFAULT_GATEWAY})`,
+      `databases, as [NAME=]postgres://…, mysql://… or mongodb://…, and services, as NAME=http://…; or one gateway (default: ${DEFAULT_GATEWAY})`,
     )
     .option('--timeout <ms>', "how long to wait for a gateway's answer", wholeNumber, 3_000)
     .addOption(new Option('--token <text>', 'access token, instead of a certificate').env('CONCORDAT_TOKEN'))

@@ -1,6 +1,14 @@
 import type { ClusterId } from '../../base/index.ts'
-import { clusterIn, DECIDING_CLUSTER, Decisions, END_OF_TIME_MS, namedClusterOf, placesIn } from '../../client/index.ts'
-import type { DecisionStore } from '../../databases/sql/index.ts'
+import {
+  callerClusterOf,
+  clusterIn,
+  DECIDING_CLUSTER,
+  Decisions,
+  END_OF_TIME_MS,
+  namedClusterOf,
+  placesIn,
+} from '../../client/index.ts'
+import type { DecisionStore, History } from '../../databases/sql/index.ts'
 import type { Database, OpenDatabase } from './server.ts'
 
 /** What the tables of a deciding database tell about the applications that use them. */
@@ -31,6 +39,8 @@ export class Decider {
   readonly single: Decisions
   /** Those of applications with a list. Both are in the same tables. */
   readonly named: Decisions
+  /** Undefined until `identify` has succeeded. */
+  history: History | undefined
 
   constructor(database: Database, table: string, synchronousFailover: boolean) {
     const stores = new WeakMap<OpenDatabase, DecisionStore>()
@@ -43,8 +53,18 @@ export class Decider {
     this.named = new Decisions(this.store, synchronousFailover, namedClusterOf(database.name))
   }
 
-  decisionsOf(cluster: ClusterId): Decisions {
-    return cluster === DECIDING_CLUSTER ? this.single : this.named
+  /** Reads the id of the tables, on which the clusters of joined calls depend. */
+  async identify(): Promise<void> {
+    this.history = (await this.store.transact((tables) => tables.state())).history
+  }
+
+  /** The cluster of some transactions, and that of their joined calls if it is known. */
+  clustersOf({ cluster }: Decisions): readonly ClusterId[] {
+    return this.history === undefined ? [cluster] : [cluster, callerClusterOf(cluster, this.history)]
+  }
+
+  decisionsOf(cluster: ClusterId): Decisions | undefined {
+    return [this.single, this.named].find((decisions) => this.clustersOf(decisions).includes(cluster))
   }
 
   async usage(): Promise<Usage> {

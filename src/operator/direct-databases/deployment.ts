@@ -1,13 +1,22 @@
 import {
   BRANCHES_MAX,
+  type BranchId,
   type ClusterId,
   ConfigError,
   type Gid,
+  makeGid,
+  parseGid,
   systemClock,
   type Txid,
   toError,
 } from '../../base/index.ts'
-import { DECIDING_CLUSTER, DEFAULT_DECISION_TABLE, isDecidingCluster } from '../../client/index.ts'
+import {
+  DECIDING_CLUSTER,
+  DEFAULT_DECISION_TABLE,
+  isCallerCluster,
+  isDecidingCluster,
+  RemoteService,
+} from '../../client/index.ts'
 import { withCommittedSiblings } from '../../coordinator/admin/index.ts'
 import { tableOptions } from '../../databases/sql/index.ts'
 import type { Decision } from '../../protocol/index.ts'
@@ -18,6 +27,7 @@ import { type DeploymentBranch, judgeBranches } from './judged-branches.ts'
 import { groupByServer, type NamedUrl } from './named-urls.ts'
 import { type Database, Server, type ServerOptions } from './server.ts'
 import { type ListedBranch, type ListedResource, type Listing, listServers } from './server-listing.ts'
+import { endInService } from './services.ts'
 
 export interface DeploymentOptions extends ServerOptions {
   readonly urls: readonly NamedUrl[]
@@ -32,7 +42,7 @@ export interface DeploymentAnswer {
   readonly branches: readonly DeploymentBranch[]
   readonly branchCount: number
   readonly resources: readonly ListedResource[]
-  /** The names of databases that applications use, and that were not given. */
+  /** The names of databases and services that applications use, and that were not given. */
   readonly notGiven: readonly string[]
   /** Whether applications use tenants, and the operator has not asked for them. */
   readonly omitsTenants: boolean
@@ -63,25 +73,30 @@ type EvidenceScope = 'nowhere' | 'named' | 'all'
 /** Each database has its own time limit, and the wait for its turn has none. */
 const SEARCH_MS_MAX = 86_400_000
 
-/** The databases of an application that uses `decideIn`, as an operator reaches them. */
+/** The databases and services of an application that uses `decideIn`, as an operator reaches them. */
 export class Deployment {
   readonly servers: readonly Server[]
   /** The named databases, in the order of `options.urls`. */
   readonly databases: readonly Database[]
+  readonly services: readonly RemoteService[]
   readonly deciders: Deciders
   readonly options: DeploymentOptions
   readonly table: string
   /** Of the branches of the last listing. */
-  #homes: ReadonlyMap<Gid, Database> = new Map()
+  #homes: ReadonlyMap<Gid, Database | RemoteService> = new Map()
 
   private constructor(options: DeploymentOptions) {
-    const { urls, synchronousFailover } = options
+    const { synchronousFailover, waitMs: timeoutMs } = options
+    const urls = options.urls.filter(({ service }) => service === undefined)
     const ordered = urls.toSorted((a, b) => Number(a.isDeciding) - Number(b.isDeciding))
     this.options = options
     this.table = tableOptions(DEFAULT_DECISION_TABLE).table(options.table, '--table')
     this.servers = groupByServer(ordered).map((own) => new Server(own, options))
     const byName = new Map(this.servers.flatMap(({ members }) => members.map((each) => [each.name, each])))
     this.databases = urls.map(({ name }) => byName.get(name)!)
+    this.services = options.urls.flatMap(({ service }) =>
+      service ? new RemoteService({ ...service, timeoutMs }, systemClock) : [],
+    )
     const deciding = this.databases.filter(({ isDeciding }) => isDeciding)
     this.deciders = new Deciders(deciding.map((each) => new Decider(each, this.table, synchronousFailover)))
   }
@@ -99,7 +114,8 @@ export class Deployment {
 
   /** @param cluster from a gid. @throws ConfigError if it is a fleet's */
   ownCluster(cluster: string | undefined): ClusterId | undefined {
-    if (cluster === undefined || isDecidingCluster(cluster)) return cluster as ClusterId | undefined
+    if (cluster === undefined || isDecidingCluster(cluster) || isCallerCluster(cluster))
+      return cluster as ClusterId | undefined
     throw new ConfigError(`this gid belongs to the fleet "${cluster}"; ask its coordinators instead of --decide-in`)
   }
 
@@ -122,11 +138,26 @@ export class Deployment {
    * Only the database that decides a transaction may presume its abort. In a list, only a gid tells which one that is.
    *
    * @param cluster from a gid
+   * @param branch from a gid. The verdict is then `stray` if the commit left that joined call out
    * @throws the error of a database that may have the decision
    */
-  async outcome(question: 'peek' | 'inquire', txid: Txid, cluster?: ClusterId): Promise<DeploymentOutcome> {
+  async outcome(
+    question: 'peek' | 'inquire',
+    txid: Txid,
+    cluster?: ClusterId,
+    branch?: BranchId,
+  ): Promise<DeploymentOutcome> {
+    const isOfCall = cluster !== undefined && isCallerCluster(cluster)
+    const [error] = isOfCall ? await this.deciders.identify() : []
+    if (error !== undefined && this.deciders.of(cluster!).length === 0) throw error
     // Without a gid this finds a commit row or a proven abort row of any cluster, and presumes no abort for a list.
     const { verdict, decider } = await this.deciders.ask(question, { cluster: cluster ?? DECIDING_CLUSTER, txid })
+    if (isOfCall && branch !== undefined)
+      return {
+        verdict: await this.deciders.inService({ verdict, decider }, { cluster, txid, branch }),
+        decider: decider?.name,
+        isLocated: true,
+      }
     if (cluster !== undefined || verdict !== 'foreign' || !(await this.deciders.isOfList(txid)))
       return { verdict, decider: verdict === 'foreign' ? undefined : decider?.name, isLocated: true }
     const found = (await listServers(this)).branches.find(({ branch }) => branch.txid === txid)
@@ -137,6 +168,7 @@ export class Deployment {
   /** Ends a branch of the last listing. @throws SettleBusyError, SettleNotPreparedError, SettleUnfinishedError */
   settle(branch: DeploymentBranch, action: Decision): Promise<void> {
     const database = this.#homes.get(branch.gid)!
+    if (database instanceof RemoteService) return confirmEnd(branch, endInService(database, branch.gid, action))
     return confirmEnd(
       branch,
       database.server.ask(database, ({ inDoubt }) => endIn(inDoubt, branch, action)),
@@ -163,7 +195,7 @@ export class Deployment {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.servers.map((server) => server.close()))
+    await Promise.all([...this.servers, ...this.services].map((each) => each.close()))
   }
 
   async #list(limit: number, only: Txid | undefined, scope: EvidenceScope): Promise<DeploymentAnswer> {
@@ -190,7 +222,7 @@ export class Deployment {
   /** What applications use, and the operator has left out. @param alsoUsed further names of databases */
   omissions(usages: Usages, alsoUsed: readonly string[] = []): Pick<DeploymentAnswer, 'notGiven' | 'omitsTenants'> {
     const read = [...usages.values()].flatMap((usage) => (usage instanceof Error ? [] : usage))
-    const given = new Set([...this.databases.map(({ name }) => name), ...read.flatMap(({ aliases }) => aliases)])
+    const given = new Set([...this.options.urls.map(({ name }) => name), ...read.flatMap(({ aliases }) => aliases)])
     const used = new Set([...read.flatMap(({ names }) => names), ...alsoUsed])
     return {
       notGiven: [...used].filter((name) => !given.has(name)).sort(),
@@ -208,9 +240,15 @@ export class Deployment {
       scope === 'all' ? await this.withTenants() : { databases: this.databases, failures: [] }
     const readable = databases.filter((each) => !unread.has(each))
     const advance = this.progress('Searching for witness rows', readable.length)
+    const inAllClusters = (gid: Gid): readonly Gid[] => {
+      const { cluster, txid, branch } = parseGid(gid)!
+      return this.deciders.related(cluster).map((each) => makeGid(each, txid, branch))
+    }
     const searched = readable.map((database) => {
       const witnessed = (gids: readonly Gid[]) =>
-        database.server.ask(database, async ({ inDoubt }) => inDoubt.witnessed?.(gids) ?? []).finally(advance)
+        database.server
+          .ask(database, async ({ inDoubt }) => inDoubt.witnessed?.(gids.flatMap(inAllClusters)) ?? [])
+          .finally(advance)
       return { name: database.name, inDoubt: { witnessed } }
     })
     const unreadNames = [...unread].map(({ name, server }) => (server.isLarge ? server.address : name))

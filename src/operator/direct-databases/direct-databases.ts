@@ -158,7 +158,7 @@ function describeDatabase(
 }
 
 export function resourceView(
-  { name, kind }: Pick<Database, 'name' | 'kind'>,
+  { name, kind }: Pick<InDoubtResource, 'name' | 'kind'>,
   { slots, foreign, unattributed, notes, refusal }: InDoubtReport,
   error: string | undefined,
   inDoubt: number,

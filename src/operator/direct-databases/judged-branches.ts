@@ -1,7 +1,7 @@
-import { type ClusterId, parseGid, systemClock, type Txid, toError } from '../../base/index.ts'
-import { DECIDING_CLUSTER, namedClusterOf } from '../../client/index.ts'
+import { type ClusterId, isExecution, parseGid, systemClock, type Txid, toError } from '../../base/index.ts'
+import { isCallerCluster, namedClusterOf } from '../../client/index.ts'
 import { type Knowledge, untilOrphanMs } from '../../protocol/index.ts'
-import type { Deciders, OperatorVerdict, Subject, Usages } from './deciders.ts'
+import type { Deciders, Judgement, OperatorVerdict, Subject, Usages } from './deciders.ts'
 import type { ListedBranch } from './server-listing.ts'
 
 /** A prepared branch. It is `guarded` if the tables can't be relied on for it. */
@@ -32,12 +32,16 @@ export async function judgeBranches(
   const errors: Error[] = []
   const judgeCluster = async ([cluster, branches]: [ClusterId, ListedBranch[]]): Promise<void> => {
     const decider = nameOfDecider(cluster, deciders, usages)
-    const known = new Map<Txid, Judged>()
+    const known = new Map<Txid, Judgement | undefined>()
     for (const each of branches) judged.set(each, { verdict: 'unavailable', decider })
     for (const each of branches) {
       const { txid } = each
-      if (!known.has(txid)) known.set(txid, { decider, ...(await judge({ cluster, txid }, deciders, usages)) })
-      judged.set(each, known.get(txid)!)
+      if (!known.has(txid)) known.set(txid, await judge({ cluster, txid }, deciders, usages))
+      const found = known.get(txid)
+      if (found === undefined) continue
+      const isOfService = each.isInService === true || isExecution(each.branch)
+      const verdict = isOfService ? await deciders.inService(found, parseGid(each.gid)!) : found.verdict
+      judged.set(each, { verdict, decider: found.decider?.name ?? decider })
     }
   }
   const clusters = [...Map.groupBy(listed, ({ gid }) => parseGid(gid)!.cluster)]
@@ -45,23 +49,21 @@ export async function judgeBranches(
   return { branches: listed.map((each) => withVerdict(each, judged.get(each)!)), errors }
 }
 
-async function judge(
-  subject: Subject,
-  deciders: Deciders,
-  usages: Usages,
-): Promise<Partial<Judged> & Pick<Judged, 'verdict'>> {
+/** @returns undefined if tables that can't be read may have the decision */
+async function judge(subject: Subject, deciders: Deciders, usages: Usages): Promise<Judgement | undefined> {
   const candidates = deciders.of(subject.cluster)
+  if (candidates.length === 0 && isCallerCluster(subject.cluster) && !deciders.areIdentified) return undefined
   const readable = candidates.filter((each) => !(usages.get(each) instanceof Error))
   if (readable.length < candidates.length) {
     const found = await deciders.findCommit(subject.txid, readable)
-    return found === undefined ? { verdict: 'unavailable' } : { verdict: 'committed', decider: found.decider.name }
+    return found && { verdict: 'committed', decider: found.decider }
   }
   const { verdict, decider } = await deciders.ask('peek', subject)
   if (decider === undefined) return { verdict }
   const usage = usages.get(decider)!
   // An abort row in another shard's tables would fence nothing.
-  const isMisnamed = subject.cluster !== DECIDING_CLUSTER && !(usage instanceof Error) && usage.isMisnamed
-  return { verdict: verdict === 'foreign' && isMisnamed ? 'deciderNotGiven' : verdict, decider: decider.name }
+  const isMisnamed = subject.cluster === decider.named.cluster && !(usage instanceof Error) && usage.isMisnamed
+  return { verdict: verdict === 'foreign' && isMisnamed ? 'deciderNotGiven' : verdict, decider }
 }
 
 /** A cluster id is a hash of the name, which the claims in other shards reveal. */
@@ -72,11 +74,11 @@ function nameOfDecider(cluster: ClusterId, deciders: Deciders, usages: Usages): 
   return names.find((name) => namedClusterOf(name) === cluster)
 }
 
-const RELIABLE: readonly DeploymentBranch['verdict'][] = ['committed', 'aborted', 'undecided']
+const RELIABLE: readonly DeploymentBranch['verdict'][] = ['committed', 'stray', 'aborted', 'undecided']
 
 function withVerdict({ orphan: _, ...branch }: ListedBranch, { verdict, decider }: Judged): DeploymentBranch {
   const { txid, ageMs, committedSiblings = [] } = branch
-  const isContradicted = verdict !== 'committed' && committedSiblings.length > 0
+  const isContradicted = verdict !== 'committed' && verdict !== 'stray' && committedSiblings.length > 0
   const guarded = isContradicted || !RELIABLE.includes(verdict)
   const nowMs = systemClock.wallMs()
   const mayRunMs = guarded ? untilOrphanMs({ txid, preparedMs: ageMs, nowMs, startedMs: nowMs }) : 0
@@ -84,6 +86,7 @@ function withVerdict({ orphan: _, ...branch }: ListedBranch, { verdict, decider 
 }
 
 function knowledgeOf(verdict: DeploymentBranch['verdict']): Knowledge {
-  if (verdict === 'aborted') return { kind: verdict, reason: 'presumed', participant: undefined }
+  if (verdict === 'aborted' || verdict === 'stray')
+    return { kind: 'aborted', reason: 'presumed', participant: undefined }
   return { kind: verdict === 'committed' ? verdict : 'unknown' }
 }

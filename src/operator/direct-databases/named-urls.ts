@@ -1,7 +1,9 @@
 import { ConfigError } from '../../base/index.ts'
+import type { ServiceSettings } from '../../client/index.ts'
 import { databaseLocationOf, readDatabaseUrl } from '../../coordinator/config/index.ts'
+import { readService } from './services.ts'
 
-/** A database from the command line. No message may repeat its URL, which may contain a password. */
+/** A database or a service from the command line. No message may repeat its URL, which may contain a password. */
 export interface NamedUrl {
   /** The application's name for it; if none was given, its location. */
   readonly name: string
@@ -9,6 +11,7 @@ export interface NamedUrl {
   /** `host:port/database` */
   readonly location: string
   readonly isDeciding: boolean
+  readonly service?: ServiceSettings
 }
 
 const NAMED_URL = /^(?:(?<name>[^=:]+)=)?(?<url>(?<scheme>[\w+]+):\/\/.*)$/s
@@ -32,6 +35,8 @@ export function readNamedUrls(decideIn: readonly string[], resources: readonly s
     ...split(resources).map((text, at) => readNamedUrl(text, `--resources number ${at + 1}`)),
   ])
   const deciding = databases.filter(({ isDeciding }) => isDeciding)
+  if (deciding.some(({ service }) => service))
+    throw new ConfigError("a service can't decide; give it as --resources NAME=URL")
   if (deciding.length === 1) return databases
   if (deciding.some(({ url }) => isMongodbUrl(url)))
     throw new ConfigError("a MongoDB can't prepare, so it can't be one of several deciding databases")
@@ -116,6 +121,10 @@ function hasName({ name, location }: NamedUrl): boolean {
 
 function readNamedUrl(text: string, flag: string): NamedUrl {
   const { name, url: given = '', scheme = '' } = NAMED_URL.exec(text.trim())?.groups ?? {}
+  if (name !== undefined && /^https?$/.test(scheme)) {
+    const service = readService(name, given)
+    return { name, url: service.url, location: service.url, isDeciding: false, service }
+  }
   if (isMongodbUrl(given)) {
     const location = MONGODB_URL.exec(given)?.groups?.location
     if (location === undefined)
@@ -124,7 +133,9 @@ function readNamedUrl(text: string, flag: string): NamedUrl {
   }
   const url = SCHEMES.includes(scheme) ? readDatabaseUrl(given) : undefined
   if (url === undefined)
-    throw new ConfigError(`${flag} is not a database URL; use NAME=postgres://…, NAME=mysql://… or NAME=mongodb://…`)
+    throw new ConfigError(
+      `${flag} is not a database URL; use NAME=postgres://…, NAME=mysql://… or NAME=mongodb://…, or NAME=http://… for a service`,
+    )
   const location = databaseLocationOf(url)
   return { name: name ?? location, url, location, isDeciding: false }
 }

@@ -113,7 +113,7 @@ async function checkNames(
   const inRows = new Set(rows.flatMap(({ names }) => names))
   const { notGiven, omitsTenants } = deployment.omissions(usages, [...inRows])
   const quoted = (names: readonly string[]): string =>
-    `${names.length === 1 ? 'a database' : 'the databases'} ${listSome(names.map((name) => `"${name}"`))}, which ${names.length === 1 ? 'was' : 'were'} not checked`
+    `${listSome(names.map((name) => `"${name}"`))}, which ${names.length === 1 ? 'was' : 'were'} not checked`
   const adviceFor = (names: readonly string[]): string =>
     names.length === 1
       ? `If applications use it, add --resources ${names[0]}=URL.`
@@ -130,7 +130,7 @@ async function checkNames(
   findings.warning(
     'rowsNotCleaned',
     `Commit rows name ${quoted([...named])} (${count}, the oldest from ${timeOf(txidTimeMs(kept[0]))}). Only a process with that name in its resources can end its branches and delete these rows.`,
-    `${adviceFor([...named])} Otherwise call resolve() once in a process that has it, or delete the rows if that database is gone for good.`,
+    `${adviceFor([...named])} Otherwise call resolve() once in a process that has it, or delete the rows if that database or service is gone for good.`,
   )
 }
 

@@ -13,7 +13,7 @@ import { checkConnectedToLeader, checkKeyValuePort, checkKeyValueWriteLatency } 
 import { AHEAD_BYTES, checkDisk, checkMachine, checkTls } from './machine-checks.ts'
 import { checkOrphans } from './orphan-checks.ts'
 import { checkNoResources, checkResources } from './resource-checks.ts'
-import { checkServices } from './service-checks.ts'
+import { checkCalledServices, checkServices } from './service-checks.ts'
 import { checkWorkflows } from './workflow-checks.ts'
 
 /** The findings of all checks. */
@@ -88,8 +88,8 @@ export async function diagnoseKeyValue(config: KvConfig, { timeoutMs }: DoctorOp
 /** Checks the databases of an application with a deciding database. It changes nothing. */
 export async function diagnoseDecidingDatabase(deployment: Deployment): Promise<DoctorReport> {
   const [all, usages] = await Promise.all([deployment.withTenants(), deployment.deciders.usages()])
-  const databases = await checkDatabases(deployment, all, usages)
-  return summarize([...databases, ...(await checkDecisions(deployment, all.databases, usages))])
+  const places = await Promise.all([checkDatabases(deployment, all, usages), checkCalledServices(deployment)])
+  return summarize([...places.flat(), ...(await checkDecisions(deployment, all.databases, usages))])
 }
 
 function summarize(findings: readonly Finding[]): DoctorReport {

@@ -1,7 +1,11 @@
 import { systemClock, toError } from '../../base/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import { openHttpServices } from '../../coordinator/participants/index.ts'
+import type { Deployment } from '../direct-databases/index.ts'
 import { type Finding, Findings } from './finding.ts'
+
+const IF_NO_ANSWER =
+  'Check that it runs, that the URL leads to its endpoints (usually /concordat), that it has this name and this secret or token, and that the clocks agree.'
 
 /**
  * Checks, from this machine, the services with configured URLs. checkParticipants() covers those that connect
@@ -16,6 +20,19 @@ export async function checkServices(config: ServerConfig): Promise<readonly Find
     findings.error('serviceCa', toError(error).message, 'Correct the path or the file’s permissions.')
     return [...settings, ...findings.found]
   }
+}
+
+/** Checks the services of an application with a deciding database, by the request with which its recovery begins. */
+export async function checkCalledServices({ services, deciders }: Deployment): Promise<readonly Finding[]> {
+  const checks = services.map(async (service) => {
+    const findings = new Findings(`service ${service.name}`)
+    await service.list(deciders.clusters).then(
+      () => findings.ok('serviceAnswers', 'It answers under this name, and accepts the credentials.'),
+      (thrown) => findings.error('serviceNoAnswer', toError(thrown).message, IF_NO_ANSWER),
+    )
+    return findings.found
+  })
+  return (await Promise.all(checks)).flat()
 }
 
 function checkSettings({ name, secret, token, plainHttp }: ServerConfig['participants'][number]): readonly Finding[] {

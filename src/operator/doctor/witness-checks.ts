@@ -89,7 +89,10 @@ function addMismatches(findings: Findings, name: string, comparison: Comparison)
 function addWithoutRows(findings: Findings, name: string, comparison: Comparison): void {
   const txids = [...comparison.mismatches.keys()]
   if (txids.length === 0)
-    return findings.ok('noWitnessRows', `${name} has no witness rows, so lost commits can’t be found there.`)
+    return findings.ok(
+      'noWitnessRows',
+      `${name} has no witness rows, except perhaps of joined calls, so lost commits can’t be found there.`,
+    )
   const message = `Transactions wrote witness rows in ${name}, and none at all was found: ${listSome(txids)}.`
   const advice = `If the applications use another table, name it with --witness. Otherwise their work in ${name} is missing. ${REPAIR}`
   findings.warning('commitsInconclusive', message, advice, txids)

@@ -55,7 +55,7 @@ export async function serveConsole(options: ConsoleOptions): Promise<RunningCons
   signIns.admit(code, access.callerOf({ address: HOST }, code))
 
   const databases = await ApplicationDatabases.open(
-    urls.filter(({ url }) => !isMongodbUrl(url)),
+    urls.filter(({ url, service }) => service === undefined && !isMongodbUrl(url)),
     clock,
   )
   const deciding = new DecidingSource(databases, options, clock)

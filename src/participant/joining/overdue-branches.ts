@@ -48,7 +48,7 @@ export class OverdueBranches extends Sampler {
       (gid) => clock.monotonicMs() - all.get(gid)! >= overdueMs && !this.#reported.has(gid),
     )
     for (const gid of gids) this.#reported.add(gid)
-    const message = `these branches have waited for their callers' decisions for more than ${overdueMs} ms, and keep their locks: ${listSome(gids)}. Start a replica of the caller, or run concordat in-doubt`
+    const message = `these branches have waited for their callers' decisions for more than ${overdueMs} ms, and keep their locks: ${listSome(gids)}. Start a replica of the caller. To see what they block, run: concordat in-doubt --database URL`
     if (gids.length > 0) warn(logger, { gids }, message)
     if (all.size === 0 && !this.#hasNewCalls && looks.every(({ status }) => status === 'fulfilled')) this.stop()
   }

@@ -24,6 +24,8 @@ export interface ServiceSettings {
   readonly url: string
   readonly credentials: ServiceCredentials
   readonly ca: string | undefined
+  /** For each request. Default 5,000. */
+  readonly timeoutMs?: number
 }
 
 /** Of some committed branches, those that have not committed in their service. */
@@ -129,7 +131,7 @@ export class RemoteService {
     // Loaded on demand, because the contract's schemas need zod.
     this.#client ??= import('../../../protocol/http/index.ts').then(({ HttpService }) => {
       const limits = { timeoutMs: REQUEST_MS_MAX, idleMax: IDLE_CONNECTIONS_MAX }
-      return new HttpService({ ...this.#settings, ...limits, clusterId: DECIDING_CLUSTER, clock: this.#clock })
+      return new HttpService({ ...limits, ...this.#settings, clusterId: DECIDING_CLUSTER, clock: this.#clock })
     })
     try {
       const client = (await this.#client).in(cluster)

@@ -12,6 +12,7 @@ const BY_HAND = 'See "Operating" in docs/guides/deciding-database.md'
 /** What the tables say about a prepared branch, and what follows. */
 const MEANING: Readonly<Record<DeploymentBranch['verdict'], string>> = {
   committed: `It has a commit row, so the branch will be committed. ${BY_ANY_PROCESS}`,
+  stray: `Its transaction has committed without it, because its call was repeated or failed. So the branch will be rolled back. ${BY_ANY_PROCESS}`,
   aborted: `It has an abort row, so the branch will be rolled back. ${BY_ANY_PROCESS}`,
   forgotten: `Its commit row may have been deleted as old, and a restore may have brought the branch back. It waits for an operator. ${BY_HAND}`,
   undecided: `It has no row yet. Unless its application is still committing it, the branch will be rolled back. ${BY_ANY_PROCESS}`,
@@ -22,6 +23,7 @@ const MEANING: Readonly<Record<DeploymentBranch['verdict'], string>> = {
 }
 
 const LEGEND: Legend<DeploymentBranch> = {
+  unlisted: 'BLOCKS ?: a service does not tell that. Its owner can see it with: concordat in-doubt --database URL',
   decisionOf: ({ gid, verdict, decider }) =>
     decider === undefined || gid.startsWith('cdt_decide-in') ? verdict : `${verdict} (${decider})`,
   printMeanings(branches) {
@@ -61,7 +63,7 @@ function withSize(resource: DeploymentAnswer['resources'][number]): DeploymentAn
   return { ...resource, name: `${name} (${databases.tenants ? 'all' : databases.named} databases)` }
 }
 
-/** The names of the databases that could not be read. */
+/** The names of the databases and services that could not be read. */
 export function unreadIn({ resources }: DeploymentAnswer): readonly string[] {
   return resources.filter(({ error }) => error !== undefined).map(({ name }) => name)
 }

@@ -30,7 +30,7 @@ export function addDecidingOptions(command: Command): Command {
     ).argParser(collect),
     new Option(
       '--resources <name=url>',
-      "another database, with the application's name for it; repeat it for each",
+      "another database, or a service's http(s) URL with its secret in CONCORDAT_SECRET; repeat it for each, with the application's name",
     ).argParser(collect),
     new Option('--tenants', 'all other databases on the servers of these belong to the application too'),
     new Option('--table <name>', 'the decision table, if it is not concordat_decision'),

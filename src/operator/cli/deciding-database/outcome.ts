@@ -11,6 +11,7 @@ type Answer = readonly [kind: Knowledge['kind'], why?: string]
 
 const ANSWERS: Readonly<Record<OperatorVerdict, Answer>> = {
   committed: ['committed'],
+  stray: ['aborted', 'That is the outcome of this branch, a stray. The transaction has committed without it'],
   aborted: ['aborted'],
   forgotten: ['forgotten', 'It ended long ago, either aborted or committed on every branch'],
   undecided: [
@@ -32,10 +33,15 @@ const NOT_LOCATED: Answer = [
 ]
 
 /** `outcome --decide-in`. Without `settle` it changes nothing. */
-export function showOutcome(flags: DecidingFlags, { txid, cluster }: Target, settle: boolean): Promise<void> {
+export function showOutcome(flags: DecidingFlags, { txid, cluster, branch }: Target, settle: boolean): Promise<void> {
   return withDeployment(flags, async (deployment) => {
     const question = settle ? 'inquire' : 'peek'
-    const { verdict, decider, isLocated } = await deployment.outcome(question, txid, deployment.ownCluster(cluster))
+    const { verdict, decider, isLocated } = await deployment.outcome(
+      question,
+      txid,
+      deployment.ownCluster(cluster),
+      branch,
+    )
     const [kind, why] = !isLocated ? NOT_LOCATED : settle && verdict === 'undecided' ? COMMITTING : ANSWERS[verdict]
     report(flags, { txid, kind, verdict, decider }, () =>
       printLine(`${txid}: ${kind}${why === undefined ? '' : `. ${why}`}`),

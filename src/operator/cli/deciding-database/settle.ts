@@ -1,4 +1,4 @@
-import { type ClusterId, parseGid, printable, type Txid, toError } from '../../../base/index.ts'
+import { type ClusterId, isExecution, parseGid, printable, type Txid, toError } from '../../../base/index.ts'
 import { printLine, red } from '../../../base/terminal.ts'
 import {
   assertMeant,
@@ -6,6 +6,7 @@ import {
   type ForceStanding,
   type KnownDecision,
   type Meant,
+  SettleAgainstDecisionError,
   SettleNoDecisionError,
   SettleNotPreparedError,
   SettleTooEarlyError,
@@ -61,10 +62,11 @@ export function settleTransaction(
     const cluster = deployment.ownCluster(target.cluster)
     const before = await deployment.examine(txid)
     if (!flags.json) printAnswer(before, `No branch of ${txid} was found prepared.`)
-    const branches = branchesToEnd(before, target, cluster)
-    const first = branches[0]!
+    const branches = branchesToEnd(deployment, before, target, cluster)
+    const first = branches.find(({ verdict }) => verdict !== 'stray') ?? branches[0]!
     const known = await knownDecision(deployment, first)
     const action = requested ?? decidedAction(first)
+    if (action === 'commit') assertNoStray(first, branches, target)
     if (first.guarded) assertSafeToOverride(before, branches, action)
     assertAllowed(known, action, meant)
 
@@ -86,11 +88,12 @@ export function settleTransaction(
 async function endBranches(
   deployment: Deployment,
   branches: readonly DeploymentBranch[],
-  intent: Intent,
+  wanted: Intent,
 ): Promise<readonly EndedBranch[]> {
   const ended: EndedBranch[] = []
   for (const each of branches) {
     const { txid, branch, gid, resource } = each
+    const intent: Intent = each.verdict === 'stray' ? { ...wanted, action: 'abort', standing: 'asDecided' } : wanted
     const failure = await deployment.settle(each, intent.action).catch(toError)
     if (failure instanceof Error) process.exitCode = exitCodeOf(failure)
     const found = intent.action === 'commit' ? 'committed' : 'aborted'
@@ -111,15 +114,16 @@ function printEnded(ended: readonly EndedBranch[]): void {
   if (ended.some(({ standing }) => standing !== 'asDecided')) printLine(NOT_RECORDED)
 }
 
-/** They have one cluster, and so one verdict. */
+/** They have one decision, and so one verdict, except for the strays. */
 function branchesToEnd(
+  { deciders }: Deployment,
   answer: DeploymentAnswer,
   { txid, branch }: Target,
   cluster: ClusterId | undefined,
 ): readonly DeploymentBranch[] {
   const clusterOf = ({ gid }: DeploymentBranch): ClusterId => parseGid(gid)!.cluster
   const chosen = answer.branches.filter((each) => branch === undefined || each.branch === branch)
-  const branches = chosen.filter((each) => clusterOf(each) === (cluster ?? clusterOf(chosen[0]!)))
+  const branches = chosen.filter((each) => deciders.related(cluster ?? clusterOf(chosen[0]!)).includes(clusterOf(each)))
   const { verdict, decider = 'NAME' } = branches[0] ?? {}
   const ifLost = 'If the deciding database is lost for good, use --database instead of --decide-in.'
   if (answer.tablesError !== undefined && (verdict ?? 'unavailable') === 'unavailable')
@@ -161,6 +165,18 @@ function noDecision(txid: Txid): Error {
   )
 }
 
+/** P1: a stray would repeat the work of its call. Without the commit row, only the operator can tell which branches are strays. */
+function assertNoStray(first: DeploymentBranch, branches: readonly DeploymentBranch[], target: Target): void {
+  if (first.verdict === 'stray')
+    throw new SettleAgainstDecisionError(`${first.gid} is a stray, which can only be rolled back. Nothing was changed`)
+  const mayBeStray = ({ isInService, branch, verdict }: DeploymentBranch): boolean =>
+    (isInService ?? isExecution(branch)) && verdict !== 'committed' && verdict !== 'stray'
+  if (target.branch === undefined && branches.some(mayBeStray))
+    throw new SettleNoDecisionError(
+      `a service's branch of ${first.txid} may be a stray, which the commit left out. Nothing was changed. Commit one branch at a time, with --branch`,
+    )
+}
+
 function assertSafeToOverride(answer: DeploymentAnswer, branches: readonly DeploymentBranch[], action: Decision): void {
   const first = branches[0]!
   const waitMs = Math.max(...answer.branches.map(({ mayRunMs }) => mayRunMs))
@@ -186,6 +202,6 @@ async function secureDecision({ deciders }: Deployment, shown: DeploymentBranch,
     throw new SettleTooEarlyError(
       `the application of ${txid} is still committing it, so nothing was changed. If it has stalled, wait for its timeoutMs or end its session in the deciding database`,
     )
-  if (verdict === (shown.verdict === 'committed' ? 'committed' : 'aborted')) return
+  if (verdict === (shown.verdict === 'committed' || shown.verdict === 'stray' ? 'committed' : 'aborted')) return
   throw new SettleTooEarlyError(`${txid} has become "${verdict}" meanwhile, so nothing was changed. Repeat the command`)
 }

@@ -70,11 +70,14 @@ interface Listing<Branch = InDoubtBranch> extends Pick<InDoubtAnswer, 'branchCou
 
 /** The words of the column DECISION, and their explanation below the table. */
 export interface Legend<Branch> {
+  /** Why it is unknown what a branch blocks. */
+  readonly unlisted: string
   decisionOf(branch: Branch): string
   printMeanings(branches: readonly Branch[]): void
 }
 
 const OF_COORDINATORS: Legend<InDoubtBranch> = {
+  unlisted: UNLISTED,
   decisionOf: ({ decision, orphan, guarded, isPromised, isStray }) =>
     `${decision.kind}${orphan ? ' (orphan)' : guarded ? ' (guarded)' : ''}${isPromised === false ? ', no vote' : isStray ? ' (left out of the commit)' : ''}`,
   printMeanings,
@@ -147,7 +150,7 @@ function printBranches<Branch extends InDoubtBranch>(
   printSiblings(branches)
   printLine('')
   legend.printMeanings(branches)
-  printColumnNotes(branches)
+  printColumnNotes(branches, legend.unlisted)
 }
 
 /** For each transaction whose decision is not known, prints the evidence from its other branches. */
@@ -213,12 +216,12 @@ function printMeanings(branches: readonly InDoubtBranch[]): void {
   if (branches.some(({ guarded, orphan }) => guarded && !orphan)) printLine(red(`guarded: ${GUARDED}`))
 }
 
-function printColumnNotes(branches: readonly InDoubtBranch[]): void {
+function printColumnNotes(branches: readonly InDoubtBranch[], unlisted: string): void {
   if (branches.some(({ ageIsBound }) => ageIsBound))
     printLine(
       'AGE <: the database or service stores no prepare time, so this is the age of the transaction, by its client’s clock',
     )
-  if (branches.some(({ isListed }) => !isListed)) printLine(UNLISTED)
+  if (branches.some(({ isListed }) => !isListed)) printLine(unlisted)
   if (branches.some(({ holds }) => holds !== undefined)) printLine(HOLDS)
 }
 

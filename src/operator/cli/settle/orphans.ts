@@ -41,7 +41,7 @@ export interface DirectOverride {
 }
 
 const NO_LOG =
-  'No coordinator was asked. If the log of these branches still exists, start its coordinator instead: it ends them as decided. If their gids begin with cdt_decide-in or cdt_in-, use --decide-in.'
+  'No coordinator was asked. If the log of these branches still exists, start its coordinator instead: it ends them as decided. If their gids begin with cdt_decide-in or cdt_in-, use --decide-in. With cdt_at-, an application has called this service: start that application, or use its --decide-in.'
 
 /** `--database URL`, which may be repeated. */
 export function directDatabaseOption(): Option {

@@ -18,8 +18,8 @@ export interface BranchCard {
   readonly sinceMs: number
   /** The age is an upper bound: the database stores no prepare time. */
   readonly isBound: boolean
-  /** `unsure`: no leader or deciding database answers. `noRow` and `foreign` occur only with a deciding database. */
-  readonly decision: Knowledge['kind'] | 'lost' | 'orphan' | 'unsure' | 'noRow' | 'foreign'
+  /** `unsure`: no leader or deciding database answers. `noRow`, `foreign` and `stray` occur only with a deciding database. */
+  readonly decision: Knowledge['kind'] | 'lost' | 'orphan' | 'unsure' | 'noRow' | 'foreign' | 'stray'
   /** Its database or participant lists it. If not, what it blocks is unknown. */
   readonly isListed: boolean
   readonly sessionCount: number

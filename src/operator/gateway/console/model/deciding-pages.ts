@@ -157,6 +157,7 @@ const SOON = 'Any running process of the application does that within seconds.'
 /** How each verdict is labelled, and what happens to a prepared branch. */
 const VERDICTS: Readonly<Record<DeploymentBranch['verdict'], readonly [BranchCard['decision'], string]>> = {
   committed: ['committed', `It will be committed. ${SOON}`],
+  stray: ['stray', `It will be rolled back, because its transaction has committed without it. ${SOON}`],
   aborted: ['aborted', `It will be rolled back. ${SOON}`],
   forgotten: ['lost', 'Nothing, until an operator ends it. Its commit row may have been deleted as old.'],
   undecided: ['noRow', `Unless its application is still committing it, it will be rolled back. ${SOON}`],
@@ -179,7 +180,7 @@ function cardOf(
   showsSessions: boolean,
 ): BranchCard {
   const { verdict, guarded, txid, committedSiblings = [] } = branch
-  const isContradicted = verdict !== 'committed' && verdict !== 'unavailable' && committedSiblings.length > 0
+  const isContradicted = guarded && verdict !== 'unavailable' && committedSiblings.length > 0
   const contradiction = 'Nothing. Another of its branches has committed, although it has no commit row.'
   const [decision, next] = isContradicted ? (['lost', contradiction] as const) : VERDICTS[verdict]
   const refusal = resources.find(({ name }) => name === branch.resource || name === branch.server)?.resolverError
@@ -227,7 +228,7 @@ export function decidingTransactions(
 }
 
 function databasesOf({ decider, others }: Pick<FoundRow, 'decider' | 'others'>): readonly string[] {
-  return [decider, ...placesIn(others).map(({ resource, tenant }) => tenant ?? resource)]
+  return [decider, ...new Set(placesIn(others).map(({ resource, tenant }) => tenant ?? resource))]
 }
 
 export function decidingTransaction(

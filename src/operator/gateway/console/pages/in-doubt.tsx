@@ -95,6 +95,7 @@ const DECISIONS = {
   unsure: ['warn', 'decision not known'],
   noRow: ['idle', 'no decision row'],
   foreign: ['bad', 'not from these tables'],
+  stray: ['busy', 'left out of the commit'],
 } as const
 
 /**
@@ -176,7 +177,7 @@ export function TerminalNote({ cards }: { readonly cards: readonly BranchCard[] 
           Commands find the fleet through <code>CONCORDAT_COORDINATORS</code> or <code>--coordinators</code>.
         </>
       ) : (
-        'Without a fleet no log records an override, so branches are ended only from a terminal. Fill in your databases’ URLs.'
+        'Without a fleet no log records an override, so branches are ended only from a terminal. Fill in the URLs of your databases and services.'
       )}{' '}
       Each command shows what it is about to do before it does it.
     </p>

@@ -157,7 +157,9 @@ export function ResourceState({ state, old, instances }: ResourceRow) {
 function ResourceTable({ places }: { readonly places: readonly ResourceRow[] }) {
   const { nowMs, frame } = usePage()
   return (
-    <Card title={frame.hasFleet ? 'Databases and services' : 'Databases'}>
+    <Card
+      title={frame.hasFleet || places.some(({ kind }) => kind === 'service') ? 'Databases and services' : 'Databases'}
+    >
       <Table
         label="Databases and services"
         rows={places}

@@ -18,6 +18,7 @@ const HEADLINES = {
   unsure: 'Its decision is not known here',
   noRow: 'It has no decision row',
   foreign: 'These decision tables do not know it',
+  stray: 'Committed',
 } as const
 
 export function Transaction({
