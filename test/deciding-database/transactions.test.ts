@@ -59,7 +59,8 @@ eachDriver(['pg', 'MariaDB'])('%s decides', (driver) => {
     })
     expect(await app.bookings()).toEqual([[], [1]])
     expect(await cars.query('SELECT id FROM bookings')).toEqual([{ id: 1 }])
-    expect(await flights.query('SELECT others FROM concordat_decision')).toEqual([{ others: 'hotels,cars' }])
+    // A further comma marks a database with a witness row.
+    expect(await flights.query('SELECT others FROM concordat_decision')).toEqual([{ others: 'hotels,,cars,' }])
   })
 
   if (driver === 'pg')

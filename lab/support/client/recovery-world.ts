@@ -135,7 +135,7 @@ export class RecoveryWorld {
     }
     this.hotels = all[1]!
     this.cars = all[2]!
-    const settings = { resources: all.slice(0, count), keepMs: KEEP_MS, needsClaims: count > 1 }
+    const settings = { resources: all.slice(0, count), services: [], keepMs: KEEP_MS, needsClaims: count > 1 }
     const store = { transact: async (work: (tables: object) => unknown) => work(tables) }
     this.recovery = new Recovery({
       settings,
@@ -150,6 +150,7 @@ export class RecoveryWorld {
         names: 'flights',
         inquirerOf: () => ({ name: 'flights', inquire: (txid: Txid) => this.#inquire(txid) }),
       },
+      services: { all: [] },
       servers: new Servers(settings as unknown as RecoveryParts['settings']),
       clock,
       random: () => 0,

@@ -83,7 +83,7 @@ test.each(Object.entries(REQUESTS).map(([method, row]) => [row[0], method as Adm
   'a follower %s %s',
   async (behaviour, method, parameters) => {
     const { leader, follower } = await roles()
-    const caller = method === 'leader.missed' || method === 'tenants.servers' ? 'shop' : 'anna'
+    const caller = ['leader.missed', 'tenants.servers', 'databases'].includes(method) ? 'shop' : 'anna'
     const answer = await ask(follower, caller, method, parameters)
     if (behaviour === 'answers') expect(answer).not.toBeInstanceOf(Error)
     else expect(answer).toMatchObject({ refusal: 'NOT_LEADER', leader })

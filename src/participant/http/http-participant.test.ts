@@ -368,11 +368,11 @@ describe('whatever the framework', () => {
     expect(calls).not.toContain('work')
   })
 
-  test('Express: a body that was read before is said to be so', async () => {
-    const app = express()
-    app.use(express.json())
-    app.use('/concordat', mail.express())
-    const late = new Caller(await listening(createServer(app)))
+  test('Express: a body that was parsed before is still verified, and one that is gone is said to be so', async () => {
+    const behind = async (earlier: express.RequestHandler) =>
+      new Caller(await listening(createServer(express().use(earlier).use('/concordat', mail.express()))))
+    expect(await (await behind(express.json())).prepare(newTxid())).toMatchObject({ body: { code: 'BRANCH_UNKNOWN' } })
+    const late = await behind((request, _response, next) => void request.resume().once('end', next))
     expect(await late.prepare(newTxid())).toMatchObject({
       status: 400,
       body: { message: expect.stringContaining('before express.json()') as string },

@@ -14,8 +14,9 @@ import { describeEach, tagsOf } from '../../../lab/support/base/tags.ts'
 import { TXIDS } from '../../../lab/support/base/txids.ts'
 import { joinedCall } from '../../../lab/support/joined-call.ts'
 import { Broker, type MessagesWorld, type Words } from '../../../lab/support/messages/messages.ts'
+import { embeddedForAnyDatabase } from '../../../test/support/embedded.support.ts'
 import { parseGid } from '../../base/index.ts'
-import { Concordat } from '../../client/index.ts'
+import type { Concordat } from '../../client/index.ts'
 import { mysql } from '../../databases/mysql/index.ts'
 import { postgres } from '../../databases/postgres/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
@@ -95,7 +96,7 @@ const drivers = [
 let other: Words
 beforeAll(async () => {
   other = await overPg('other')
-  concordat = await Concordat.embedded({ data: join(directory, 'log'), resources: [other.resource as never] })
+  concordat = await embeddedForAnyDatabase({ data: join(directory, 'log'), resources: [other.resource as never] })
 })
 
 const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }

@@ -6,8 +6,9 @@ import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { perDialect } from '../../../lab/support/base/tags.ts'
 import { eachDriver, type Ledger, overPg } from '../../../lab/support/saga/ledgers.ts'
+import { embeddedForAnyDatabase } from '../../../test/support/embedded.support.ts'
 import { silentLogger } from '../../base/index.ts'
-import { Concordat } from '../../client/index.ts'
+import type { Concordat } from '../../client/index.ts'
 import { postgres } from '../../databases/postgres/index.ts'
 import { LocalServers } from '../../demo/local-databases/index.ts'
 import { everyCrash, Refused, type Saga, Sagas } from './index.ts'
@@ -26,7 +27,7 @@ afterAll(async () => {
 let other: Ledger
 beforeAll(async () => {
   other = await overPg((await servers.startPostgres()).url(), 'other')
-  concordat = await Concordat.embedded({ data: join(directory, 'log'), resources: [other.resource as never] })
+  concordat = await embeddedForAnyDatabase({ data: join(directory, 'log'), resources: [other.resource as never] })
 })
 
 eachDriver()('sagas over $driver', ({ driver, open }) => {
