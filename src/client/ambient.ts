@@ -133,6 +133,8 @@ export class Ambient implements AmbientTransaction {
 
   unsent(participant: string, isPart: () => boolean, kind: Unsent['kind'] = 'unsent'): () => void {
     const unsent = { kind, participant, isPart, site: usualSite() }
+    // Until it is read, a stack keeps the receivers of its calls, such as each `EntityManager` of an import.
+    if (kind === 'unflushed') void unsent.site?.stack
     this.#unsent ??= new Set()
     this.#unsent.add(unsent)
     return () => void this.#unsent?.delete(unsent)
