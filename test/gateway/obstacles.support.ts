@@ -60,7 +60,8 @@ export async function stageObstacles() {
   const payments = await participant({ ...stubborn('payments'), coordinators: fleet.addresses })
   await savings.work(branches[1].ticket, () => {})
   await payments.work(branches[2].ticket, () => {})
-  expect((await post(`${url}/v1/transactions/${body.txid}/commit`, { branches })).status).toBe(200)
+  // The open session keeps its branch, so the gateway can't confirm the commit.
+  expect((await post(`${url}/v1/transactions/${body.txid}/commit`, { branches })).status).toBe(503)
   await payments.close()
   return { url, databases: txid, services: body.txid as string }
 }

@@ -210,7 +210,7 @@ test('an embedded directory can be recovered, and its coordinator then works wit
 })
 
 test('P7: while no log confirms its claim, a transaction prepares nothing; one that only reads needs no claim', async () => {
-  const fleet = await Fleet.prepare({ size: 1 })
+  const fleet = await Fleet.prepare({ size: 1, config: { resources: configured() } })
   const { all } = databases()
   const concordat = new Concordat({ coordinators: fleet.addresses, cluster: 'test', decisionTimeoutMs: 1 })
   onTestFinished(() => concordat.close())

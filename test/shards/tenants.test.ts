@@ -246,8 +246,11 @@ describe('tenants', { tags: ['slow'] }, () => {
     const dead = await claimed(b!)
     await leave(c!, dead, 1)
     await b!.query(`ALTER DATABASE ${first} ALLOW_CONNECTIONS false`)
-    const idle = c!.again(`${c!.url}?application_name=idle`)
-    const concordat = replica({ decideIn: [a!.again().resource, b!.resource], resources: [idle.resource] })
+    const pool = new pg.Pool({ connectionString: `${c!.url}?application_name=idle` }).on('error', () => {})
+    onTestFinished(() => pool.end())
+    // The clean-up of witness rows would connect to it.
+    const idle = postgres(pool, { name: 'c', witness: false })
+    const concordat = replica({ decideIn: [a!.again().resource, b!.resource], resources: [idle] })
     await expect.poll(() => concordat.resolve().then(() => c!.resource.inDoubt.list())).toEqual([])
     await b!.query(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'idle'`)
     const sessions = () => b!.query(`SELECT 1 FROM pg_stat_activity WHERE application_name = 'idle'`)

@@ -1,7 +1,7 @@
-// Drivers that still work, but without a private member that a protection needs. Concordat must warn.
+// Drivers that still work, but without a private member that a protection needs. Concordat must refuse them.
+import { rejects } from 'node:assert/strict'
 import { borrowAll } from '../../frames.ts'
 import type { Interpreter } from '../../interpreter.ts'
-import { expectWarning } from '../../process-warnings.ts'
 import type { Untyped } from '../../stacks/client.ts'
 import { SIDE } from '../operations.ts'
 import { transact } from './calls.ts'
@@ -20,7 +20,6 @@ async function pgParser(interpreter: Interpreter): Promise<void> {
         }
       },
   )
-  await expectWarning(interpreter, /version of pg.*type parser/)
 }
 
 async function writeWithClient(interpreter: Interpreter, extend: (Base: Untyped) => unknown): Promise<void> {
@@ -49,7 +48,6 @@ async function mysql2Parser(interpreter: Interpreter): Promise<void> {
     (connection) => connection.destroy(),
     () => pool.off('connection', upgrade),
   )
-  await expectWarning(interpreter, /version of mysql2.*type parser/)
 }
 
 /** Replaces all connections before a transaction, and again after `restore`. */
@@ -64,7 +62,8 @@ async function writeOnNewConnections(
   }
   try {
     await reconnect()
-    await transact(interpreter, (row) => app.databases[SIDE].pool.insert(row, 'query'))
+    const writing = transact(interpreter, (row) => app.databases[SIDE].pool.insert(row, 'query'))
+    await rejects(writing, /version of (pg|mysql2).*type parser/)
   } finally {
     restore()
     await reconnect()
