@@ -14,7 +14,12 @@ export function postgresJsDriver<Client>(sql: JsSqlShape, clock = systemClock): 
       return new JsSession<Client>(await detached(() => sql.reserve()), sql, clock)
     },
     async openSpare() {
-      const { default: open } = await import(/* webpackIgnore: true */ 'postgres')
+      // With a `catch`, a bundler accepts that an application with `pg` lacks the package.
+      const { default: open } = await import(/* webpackIgnore: true */ 'postgres').catch((cause: unknown) => {
+        throw new DriverMissingError('a spare connection needs the package postgres; keep it out of the bundle', {
+          cause,
+        })
+      })
       const spare = open({ ...sql.options, max: 1 } as object)
       return {
         ...postgresJsDriver<Client>(spare as unknown as JsSqlShape, clock),
