@@ -1,4 +1,4 @@
-// Books a seat in a database and makes a payment in a service, in one transaction.
+// Books a seat in a database and makes a payment in a service, in one transaction. The coordinators must list the database as flights.
 // COORDINATORS=… DATABASE=postgres://… PAYMENTS=http://127.0.0.1:8081 node booking.mjs ada 40
 import { Concordat, service } from 'concordat'
 import { postgres } from 'concordat/postgres'

@@ -108,21 +108,21 @@ test('a read without the session is refused if it would miss the transaction’s
 })
 
 test('a read without the session gets one warning for its line, and none in outside()', async () => {
-  const { book, collection } = await shops.open()
+  const { book, collection, client } = await shops.open()
   const warnings = collectWarnings()
   await book(1, async () => {
-    for (const _id of [7, 8]) await collection.findOne({ _id })
+    for (const item of [7, 8]) await client.db(collection.dbName).collection('prices').findOne({ item })
     await outside(() => collection.findOne({ _id: 7 }))
   })
   await collection.deleteOne({ _id: 7 })
   await setTimeout(0)
-  expect(warnings).toEqual([expect.stringMatching(/^find on shop_\d+\.bookings in "orders" .* without its session/)])
+  expect(warnings).toEqual([expect.stringMatching(/^find on shop_\d+\.prices in "orders" .* without its session/)])
   expect(warnings[0]).toMatch(/session \(.*mongodb\.test\.ts:\d+/)
 })
 
 test('a write without the session is refused before it is sent, and aborts even if the error is caught', async () => {
   const { book, state, collection, client } = await shops.open()
-  await book(1, () => collection.findOne())
+  await book(1, () => client.db(collection.dbName).collection('prices').findOne())
   const writes: readonly (() => Promise<unknown>)[] = [
     () => collection.insertOne({ _id: 7 }, { writeConcern: { w: 0 } }),
     () => collection.insertMany([{ _id: 7 }, { _id: 8 }], { ordered: false }),

@@ -21,9 +21,11 @@ async function serve(file: string, env: NodeJS.ProcessEnv): Promise<{ process: T
 test('the example books a seat and a payment together, or neither, also when an instance is killed', {
   tags: ['slow'],
 }, async () => {
-  const servers = testServers()
-  const [fleet, database] = await Promise.all([Fleet.start({ size: 1 }), servers.startPostgres()])
-  const DATABASE = database.url()
+  const DATABASE = (await testServers().startPostgres()).url()
+  const fleet = await Fleet.start({
+    size: 1,
+    config: { resources: [{ name: 'flights', kind: 'postgres', url: DATABASE }] },
+  })
   const COORDINATORS = fleet.addresses.join(',')
   const pool = testPool({ connectionString: DATABASE })
 
@@ -65,9 +67,11 @@ test('the example books a seat and a payment together, or neither, also when an 
 test('the same service with its journal in PostgreSQL: instances without a directory, killed and replaced', {
   tags: ['slow'],
 }, async () => {
-  const servers = testServers()
-  const [fleet, database] = await Promise.all([Fleet.start({ size: 1 }), servers.startPostgres()])
-  const DATABASE = database.url()
+  const DATABASE = (await testServers().startPostgres()).url()
+  const fleet = await Fleet.start({
+    size: 1,
+    config: { resources: [{ name: 'flights', kind: 'postgres', url: DATABASE }] },
+  })
   const COORDINATORS = fleet.addresses.join(',')
   const pool = testPool({ connectionString: DATABASE })
   const start = () => serve('payments-postgres.mjs', { COORDINATORS, CLUSTER: fleet.cluster, DATABASE })

@@ -71,6 +71,14 @@ async function prepare(name: string, fleet?: Fleet, token?: string) {
   return { flights, hotels, application }
 }
 
+/** The databases of `prepare`, for a coordinator. */
+function configured(name: string) {
+  return [
+    { name: 'flights', kind: 'postgres', url: flightsServer!.url(name) },
+    { name: 'hotels', kind: 'postgres', url: hotelsServer!.url(name) },
+  ]
+}
+
 test('S7: while the database of the sagas is away none begins, a running one waits, and its caller hears that', async () => {
   const { flights, application } = await prepare('s7')
   const trips = application()
@@ -127,7 +135,7 @@ test('S8: while the database of a step is away its saga waits, and turns back at
 })
 
 test('S9: without coordinators, steps in the database of the sagas go on, and others wait for them', async () => {
-  const fleet = await Fleet.prepare({ size: 1 })
+  const fleet = await Fleet.prepare({ size: 1, config: { resources: configured('s9') } })
   const { flights, hotels, application } = await prepare('s9', fleet)
   const trips = application()
   const trip = trips.define('trip', async (saga, _: object) => {
@@ -145,7 +153,7 @@ test('S9: without coordinators, steps in the database of the sagas go on, and ot
 })
 
 test('while the coordinators refuse the token, a step waits and uses up no attempts', async () => {
-  const fleet = await Fleet.prepare({ size: 1, config: { access: { tokens: [] } } })
+  const fleet = await Fleet.prepare({ size: 1, config: { resources: configured('refused'), access: { tokens: [] } } })
   fleet.startAll()
   await fleet.leader()
   const { hotels, application } = await prepare('refused', fleet, 'new')
