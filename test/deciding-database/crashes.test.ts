@@ -96,7 +96,7 @@ eachDialect()('%s decides', (driver) => {
     const relay = await Relay.before(app.flightsUrl)
     const slow = new ReplicaProcess(app, { urls: { flights: relay.url } })
     // With `pg` the name is a parameter, behind its length.
-    const holding = relay.hold(driver === 'pg' ? '\x06hotels' : `true, 'hotels', 0`)
+    const holding = relay.hold(driver === 'pg' ? '\x07hotels,' : `true, 'hotels,', 0`)
     const result = slow.book(1)
     const insert = await holding
     await expect.poll(async () => (await app.prepared()) + (await app.decisions()).length).toBeGreaterThan(0)

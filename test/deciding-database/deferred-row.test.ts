@@ -48,7 +48,7 @@ async function setUp() {
 
 test('the row is inserted by the message that commits, and a lost answer is recovered', async () => {
   const { app, replica, toFlights, hasRow } = await setUp()
-  const [result, commit] = [replica.book(1), await toFlights.hold('\x06hotels')]
+  const [result, commit] = [replica.book(1), await toFlights.hold('\x07hotels,')]
   expect([await hasRow(), await app.prepared()]).toEqual([false, 1])
   const delivering = commit.deliver()
   commit.cutClient()
@@ -115,7 +115,7 @@ test('if the votes are late, the row is inserted without them, and only once', a
 
 test('if the late votes overtake that insert, COMMIT waits for it', async () => {
   const { app, replica, time, toFlights, whileVoting } = await setUp()
-  const inserting = toFlights.hold('\x06hotels')
+  const inserting = toFlights.hold('\x07hotels,')
   const booking = whileVoting(
     () => replica.book(1),
     () => {
@@ -175,7 +175,7 @@ test('with MariaDB deciding, a replica that has stalled during a vote prepares o
   const onStep = (step: unknown): void => void steps.push((step as { name: string }).name)
   tracingChannel('concordat:step').start.subscribe(onStep)
   onTestFinished(() => void tracingChannel('concordat:step').start.unsubscribe(onStep))
-  const inserting = toFlights.hold("true, 'hotels', 0")
+  const inserting = toFlights.hold("true, 'hotels,', 0")
   const second = replica.book(2)
   const insert = await inserting
   expect(steps).not.toContain('concordat.prepare')

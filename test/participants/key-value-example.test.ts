@@ -13,12 +13,10 @@ const EXAMPLES = join(root, 'examples/key-value')
 test('the example books a seat and takes the money together, or neither, also when the participant is killed', {
   tags: ['slow'],
 }, async () => {
-  const servers = testServers()
-  const [fleet, database, [port]] = await Promise.all([
-    Fleet.start({ cluster: 'trips', config: { participants: ['accounts'] } }),
-    servers.startPostgres(),
-    freePorts(1),
-  ])
+  const database = await testServers().startPostgres()
+  const resources = [{ name: 'flights', kind: 'postgres', url: database.url() }]
+  const fleet = await Fleet.start({ cluster: 'trips', config: { participants: ['accounts'], resources } })
+  const [port] = await freePorts(1)
   const ACCOUNTS = `127.0.0.1:${port}`
   const config = join(fleet.directory, 'accounts.yaml')
   copyFileSync(join(EXAMPLES, 'accounts.yaml'), config)
