@@ -26,6 +26,12 @@ async function leaveCommitted(concordat: Concordat, stock: Replicated, work: Par
   return committing
 }
 
+/** A new replica also scans by itself, so the counts of one `resolve()` may miss what it has ended. */
+function expectRecovered(concordat: Concordat, stock: Replicated, ids: readonly number[]): Promise<void> {
+  const state = () => concordat.resolve().then(() => Promise.all([idsIn(stock.database), stock.prepared()]))
+  return expect.poll(state).toEqual([ids, []])
+}
+
 eachDialect()('recovery of a service, with %s', (driver) => {
   async function open() {
     const stock = await startService(servers, driver, 'stock')
@@ -42,8 +48,7 @@ eachDialect()('recovery of a service, with %s', (driver) => {
       return call(tx, stock, {})
     })
     expect(await stock.prepared()).toHaveLength(2)
-    expect(await replica().concordat.resolve()).toMatchObject({ committed: 1, rolledBack: 1, inDoubt: [] })
-    expect(await idsIn(stock.database)).toEqual([2])
+    await expectRecovered(replica().concordat, stock, [2])
   })
 
   test('P1: an execution that prepares after the commit is rolled back', async () => {
@@ -57,8 +62,7 @@ eachDialect()('recovery of a service, with %s', (driver) => {
     }
     await concordat.transaction((tx) => call(tx, stock, {}))
     expect((await repeat!()).status).toBe(200)
-    await concordat.resolve()
-    expect([await idsIn(stock.database), await stock.prepared()]).toEqual([[1], []])
+    await expectRecovered(concordat, stock, [1])
   })
 
   test('P1: after a lost response the caller frees the rows, and its next attempt takes effect once', async () => {
@@ -93,8 +97,7 @@ eachDialect()('recovery of a service, with %s', (driver) => {
     await other.transaction((tx) => call(tx, stock, book(1)))
     await leaveCommitted(replica().concordat, stock, (tx) => call(tx, stock, book(2)))
     expect(await other.resolve()).toMatchObject({ committed: 0, rolledBack: 0, inDoubt: [], problems: [] })
-    expect(await replica().concordat.resolve()).toMatchObject({ committed: 1 })
-    expect(await idsIn(stock.database)).toEqual([1, 2])
+    await expectRecovered(replica().concordat, stock, [1, 2])
   })
 
   test('P1: a commit row stays until the service confirms its branch, whatever a listing says', async () => {
@@ -143,8 +146,8 @@ describe('recovery of services', { tags: ['slow'] }, () => {
     await leaveCommitted(replica().concordat, stock, (tx) => call(tx, stock, book(1)))
     payments.proxy = without('/')
     const { concordat } = replica()
+    await expectRecovered(concordat, stock, [1])
     expect(await concordat.resolve()).toMatchObject({
-      committed: 1,
       unavailable: ['payments'],
       problems: [{ kind: 'listing', resource: 'payments' }],
     })
@@ -159,7 +162,9 @@ describe('recovery of services', { tags: ['slow'] }, () => {
     const as = (isList: boolean): Concordat => replica({ decideIn: isList ? [east()] : east() }).concordat
     for (const id of [0, 1]) {
       await leaveCommitted(as(id === 1), stock, (tx) => call(tx, stock, book(id)))
-      expect(await as(id === 0).resolve()).toMatchObject({ committed: 1 })
+      const other = as(id === 0)
+      await expectRecovered(other, stock, [0, 1].slice(0, id + 1))
+      await other.close()
     }
   })
 
@@ -169,7 +174,8 @@ describe('recovery of services', { tags: ['slow'] }, () => {
     const [east, west] = [await shard('east'), await shard('west')]
     await leaveCommitted(replica({ decideIn: [west(), east()] }).concordat, stock, (tx) => call(tx, stock, book(1)))
     const { concordat } = replica({ decideIn: east(), resources: [west(), stock.listed] })
-    expect(await concordat.resolve()).toMatchObject({ committed: 1, problems: [] })
+    await expectRecovered(concordat, stock, [1])
+    expect((await concordat.resolve()).problems).toEqual([])
   })
 
   test('P1: a shard that is a copy of the former deciding database does not answer for its calls', async () => {
@@ -180,7 +186,7 @@ describe('recovery of services', { tags: ['slow'] }, () => {
     await leaveCommitted(replica({ decideIn: east() }).concordat, stock, (tx) => call(tx, stock, book(2)))
     const [original] = await east.database.query('SELECT id FROM concordat_decision_meta')
     await west.database.query(`UPDATE concordat_decision_meta SET id = '${original!.id}'`)
-    expect(await replica({ decideIn: [east(), west()] }).concordat.resolve()).toMatchObject({ committed: 1 })
+    await expectRecovered(replica({ decideIn: [east(), west()] }).concordat, stock, [1, 2])
   })
 
   test('P7: a commit row stays while a service lists a stray of its transaction', async () => {

@@ -15,7 +15,7 @@ import type { LocatedBranch } from '../servers.ts'
 import { RemoteBranch } from './remote-branch.ts'
 import { gidOf, RemoteService } from './remote-service.ts'
 
-/** How long a listing waits for a deciding database whose id is not known yet. */
+/** How long a listing waits for the ids of further deciding databases. */
 const PATIENCE_MS = 1_000
 
 /** Of some commit rows, those whose branches in one service have not committed. */
@@ -68,6 +68,8 @@ export class Services {
   /** The branches of this application in a service. @throws ResourceUnavailableError */
   async locate(service: RemoteService): Promise<readonly LocatedBranch[]> {
     const unknown = this.#deciders.known.flatMap((decider) => decider.identify() ?? [])
+    // Without any id, a listing would show no joined call.
+    await Promise.race(this.#deciders.all.map((decider) => decider.identify()))
     if (unknown.length > 0) await waitAtMost(this.#parts.clock, PATIENCE_MS, Promise.all(unknown))
     const owners = this.#owners
     return (await service.list([...owners.keys()])).flatMap(({ gid, ageMs }) => {
