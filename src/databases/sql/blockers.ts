@@ -8,7 +8,7 @@ const SEARCH_MS_MAX = 1_500
 const SUSPECT_MS = 1_000
 const NAMED_MAX = 3
 
-/** InnoDB refreshes its tables of lock waits only when nobody has read them for 100 ms. */
+/** InnoDB refreshes its tables of lock waits only when no session has read them for 100 ms. */
 const PAUSE_MS = 110
 
 /** A prepared transaction, also of another transaction manager. */

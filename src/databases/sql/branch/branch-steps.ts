@@ -22,7 +22,7 @@ export interface BranchSteps<Session extends PooledSession> {
    * worth keeping for the next attempt: one that found the branch after a connection loss, or that received `busy`.
    */
   readonly sessionOwnsBranch: boolean
-  /** How long after that session was closed another one may safely end the branch. Absent if nobody is about to. */
+  /** How long after that session was closed another one may safely end the branch. Absent if no session will end it soon. */
   readonly closingMs?: number | undefined
   /** Whether `prepare` has found that a function wrote. */
   readonly hasHiddenWrite?: boolean
